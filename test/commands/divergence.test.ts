@@ -1,5 +1,3 @@
-import { encodeProposal, GROUP_METHOD, groupServiceName, type GroupInfo } from 'decoraft/internal/protocol';
-import { decodeValue, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import type { DivergenceFound } from 'decoraft/internal/state-machine';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -7,7 +5,6 @@ import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 const EVERY = 20;
-const OPEN_SESSION = encodeProposal({ kind: 'open-session', timeoutMs: 5_000 });
 
 let cluster: VirtualCluster;
 let logLines: { readonly level: string; readonly message: string }[];
@@ -27,7 +24,9 @@ async function start(settings: Parameters<typeof VirtualCluster.start>[0]): Prom
   };
   cluster = await VirtualCluster.start(settings, { logger });
   for (const id of IDS) {
-    cluster.node(id).on('diverged', (diverged) => found.set(id, [...(found.get(id) ?? []), diverged]));
+    cluster.node(id).on('diverged', (diverged) => {
+      if (diverged.kind === 'diverged') found.set(id, [...(found.get(id) ?? []), diverged]);
+    });
     cluster.node(id).on('failed', (error) => ended.set(id, error));
   }
   await cluster.leader();
@@ -38,25 +37,9 @@ async function work(calls: number): Promise<void> {
   for (let call = 0; call < calls; call++) await cluster.during(count.add(1));
 }
 
-/** Simulates a state change without a command: a hardware fault, or a nondeterministic command. */
+/** Changes the state without a command, and where no command reads it. So the digests of calls stay equal. */
 function spoil(id: string): void {
-  const machine = cluster.machine(id) as unknown as { value: number };
-  machine.value += 1_000;
-}
-
-async function sendRequest(
-  id: string,
-  method: string,
-  payload: Uint8Array = new Uint8Array(0),
-): Promise<Uint8Array> {
-  const { clock, network: transport } = cluster;
-  const channel = await cluster.during(openChannel(cluster.address(id), { transport, clock }));
-  const service = serviceId(groupServiceName('main'));
-  try {
-    return await cluster.during(channel.call(service, methodId(method), payload, { timeoutMs: 3_000 }));
-  } finally {
-    channel.close();
-  }
+  Object.assign(cluster.machine(id), { stray: 1 });
 }
 
 const follower = async (): Promise<string> => {
@@ -110,7 +93,7 @@ describe('state checks after every entry', () => {
 });
 
 describe('a node with a diverged state', () => {
-  it('is reported by all nodes with the machine and the index, and keeps running by default', async () => {
+  it('is reported by all nodes with the machine and the index, and keeps running', async () => {
     await start({ stateCheckEntries: EVERY });
     const odd = await follower();
     await work(5);
@@ -149,36 +132,18 @@ describe('a node with a diverged state', () => {
     expect(found).toEqual(new Map());
   });
 
-  it.each([
-    ['a follower', follower],
-    ['the leader', () => cluster.leader()],
-  ])('goes out of service if configured: %s', async (_, choose) => {
-    await start({ stateCheckEntries: EVERY, onDivergence: 'stop-minority' });
-    const odd = await choose();
+  it('copies the state of the majority, unless it leads', async () => {
+    await start({ stateCheckEntries: EVERY });
+    const odd = await follower();
     await work(5);
     spoil(odd);
-    const others = IDS.filter((id) => id !== odd);
-    const working = work(EVERY).catch((error: unknown) => error);
-    await cluster.until('it has ended', () => ended.has(odd));
-    await working;
-    expect(ended.get(odd)).toMatchObject({ code: 'Corrupted' });
-    expect(String(ended.get(odd))).toMatch(/machine .*counter differs .* at index/);
-    for (const [method, payload] of [
-      [GROUP_METHOD.propose, OPEN_SESSION],
-      [GROUP_METHOD.info, undefined],
-    ] as const) {
-      await expect(sendRequest(odd, method, payload)).rejects.toMatchObject({ code: 'Corrupted' });
-    }
-    await expect(cluster.node(odd).takeSnapshot()).rejects.toMatchObject({ code: 'Unavailable' });
-    // Stop the node, like the end of its process.
-    await cluster.stopNode(odd);
     await work(EVERY);
-    expect(await cluster.during(count.current())).toBeLessThan(1_000);
-    expect([...ended.keys()]).toEqual([odd]);
-    for (const id of others) {
-      expect(found.get(id)?.at(-1)).toMatchObject({ minority: [odd] });
-      const info = decodeValue(await sendRequest(id, GROUP_METHOD.info)) as GroupInfo;
-      expect(others).toContain(info.leader);
-    }
+    await cluster.until('it has recovered', () => !('stray' in cluster.machine(odd)));
+
+    const leader = await cluster.leader();
+    spoil(leader);
+    await work(2 * EVERY);
+    expect(found.get(odd)?.at(-1)).toMatchObject({ minority: [leader] });
+    expect(cluster.node(leader).isLeader).toBe(true);
   });
 });

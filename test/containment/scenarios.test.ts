@@ -14,6 +14,9 @@ import { Notes, ScriptedCluster } from './scripted-cluster.js';
 
 const FAILED = 'ResourceExhausted';
 
+const findDivergence = ({ cluster }: ScriptedCluster, id: string) =>
+  cluster.node(id).groupStatus.node?.verification.divergence;
+
 /** Runs the heavy call on `a`, which is cut off at that moment. Returns when the next leader has had a fault in it. */
 async function strand(world: ScriptedCluster, { finishes }: { readonly finishes: boolean }) {
   world.script.push({ finishes, andThen: () => world.isolate('a') });
@@ -142,19 +145,18 @@ describe('an earlier leader that has acknowledged the call', () => {
     await world.expectNotes('heavy');
   });
 
-  it('stops when it returns after a skip, and agrees after a restart', async () => {
+  it('diverges when it returns after a skip, and copies the state of the others', async () => {
     const world = await ScriptedCluster.start();
     await strand(world, { finishes: true });
     await world.decide('skip');
     await world.cluster.pass(200);
     world.heal();
-    expect(String(await world.cluster.until('a stops', () => world.fatal.get('a')))).toContain('has skipped');
-    await world.kill('a');
-    await world.startNode('a');
+    await world.cluster.until('a has recovered', () => findDivergence(world, 'a')?.isResolved);
+    expect(findDivergence(world, 'a')?.description).toContain('notes.heavy');
     await world.expectNotes();
   });
 
-  it('stops no other node if it returns during a skip', async () => {
+  it('misleads no other node if it returns during a skip', async () => {
     const world = await ScriptedCluster.start();
     const { leader } = await strand(world, { finishes: true });
     const follower = leader === 'b' ? 'c' : 'b';
@@ -162,7 +164,7 @@ describe('an earlier leader that has acknowledged the call', () => {
     await world.decide('skip');
     world.heal();
     await world.cluster.pass(1_000);
-    expect([...world.fatal.keys()]).toEqual(['a']);
+    expect(['a', 'b', 'c'].filter((id) => findDivergence(world, id))).toEqual(['a']);
   });
 });
 

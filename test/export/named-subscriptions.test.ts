@@ -323,6 +323,7 @@ describe('many subscriptions', () => {
     const { replica } = cluster.node(await cluster.leader());
     const [expected, view] = [replica.snapshot(), replica.view()];
     expect([...decodeSnapshotHead(expected.subarray(0, 10_000)).sections.keys()]).toEqual([
+      'digest',
       'named subscriptions',
     ]);
     await cluster.during(subscribe(ledger, 'audit').delete());

@@ -25,8 +25,8 @@ beforeEach(async () => {
   cluster = await VirtualCluster.start();
   leader = await cluster.leader();
   await cluster.until(
-    'all disks are known, and the machines agreed on',
-    () => cluster.node('a').appliedIndex > 5,
+    'all disks are known, the machines agreed on, and their digest logged',
+    () => cluster.node('a').appliedIndex > 6,
   );
   follower = ['a', 'b', 'c'].find((id) => id !== leader) ?? '';
   const { clock, network: transport } = cluster;

@@ -5,6 +5,7 @@ import {
   machineId,
   type OperationId,
   type SessionId,
+  readLeaderKind,
 } from 'decoraft/internal/protocol';
 import { toIndex } from 'decoraft/internal/raft';
 import { encodeValue, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
@@ -39,7 +40,8 @@ function loggedCount(): number {
   const { log } = node.raft;
   if (!log) throw new Error('the node has a log');
   const entries = log.entries(log.firstIndex(), toIndex(log.lastIndex() + 1), Infinity);
-  return entries.filter(({ data, kind }) => kind === 'normal' && data.length > 0).length;
+  const proposals = entries.filter(({ data, kind }) => kind === 'normal' && data.length > 0);
+  return proposals.filter(({ data }) => readLeaderKind(data) !== 'advance-time').length;
 }
 
 /** Checks that nothing was logged and other clients still succeed. */

@@ -9,6 +9,7 @@ export const NEXT: Semantics = {
   version: CURRENT.version + 1,
   timers: { ...CURRENT.timers, maxPerEntity: 2 },
   commands: {
+    ...CURRENT.commands,
     createRandom(seed, index, ordinal) {
       const { random, randomUUID } = CURRENT.commands.createRandom(seed, index, ordinal);
       return { random, randomUUID: () => randomUUID().toUpperCase() };

@@ -195,9 +195,11 @@ export class VirtualCluster {
     await this.during(Promise.all(closing));
   }
 
-  /** Disconnects and stops a node without notifying others. */
+  /** Disconnects and stops a node without notifying others, and without a last snapshot. */
   async stopNode(id: string): Promise<void> {
     this.network.sever(this.address(id));
+    const replicas = this.#nodes.has(id) ? this.listReplicas(id) : [];
+    for (const raft of replicas) raft.close({ handOver: false }).catch(() => undefined);
     await this.closeNode(id);
   }
 

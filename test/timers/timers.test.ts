@@ -58,15 +58,16 @@ it('a timer in an idle group fires within about two ticks after its due time', a
   for (const id of IDS) expect(cluster.machine(id).current()).toBe(first);
 });
 
-it('a timer adds a single entry, when it is due', async () => {
+it('a timer adds one entry when it is due, and one for its digest', async () => {
   // By then, the leader has registered the disks of all members.
   await cluster.pass(2_000);
   await cluster.during(count.add(2_000));
+  await cluster.pass(200);
   const { appliedIndex } = cluster.node(await cluster.leader());
   await cluster.pass(1_500);
   expect(cluster.node(await cluster.leader()).appliedIndex).toBe(appliedIndex);
   await cluster.pass(10_000);
-  expect(cluster.node(await cluster.leader()).appliedIndex).toBe(appliedIndex + 1);
+  expect(cluster.node(await cluster.leader()).appliedIndex).toBe(appliedIndex + 2);
 });
 
 it('the next leader fires timers that the previous one could not', async () => {

@@ -151,6 +151,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Fail the call for which a group waits.',
     load: async () => (await import('./cluster/faults.js')).skipCommand,
   },
+  accept: {
+    summary: 'Continue although no node has the acknowledged state.',
+    load: async () => (await import('./cluster/accept.js')).acceptCommand,
+  },
   queues: {
     summary: 'Show queues and their items; retry, remove or pause.',
     load: async () => (await import('./cluster/dashboards.js')).queuesCommand,

@@ -74,6 +74,8 @@ export async function createStoppedNode(directory: string): Promise<void> {
   await node.raft.takeSnapshot();
   // Ends in the middle of a segment: tests damage records of the open one.
   await fill([address], 81, 172);
+  // A last snapshot would remove those segments.
+  await node.raft.close({ handOver: false });
   await node.close();
 }
 

@@ -130,12 +130,12 @@ groups:
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-lags'
 
       - alert: DecoraftReplicasDiverged
-        expr: decoraft_diverged > 0
+        expr: decoraft_divergence or ignoring (cause) decoraft_diverged > 0
         labels:
           severity: critical
         annotations:
-          summary: 'The replicas of group {{ $labels.group }} have different states.'
-          description: 'The log names the machine and the nodes that differ. Back up from a node of the majority, make the command deterministic, and replace the nodes that differ with empty disks.'
+          summary: 'The replicas of group {{ $labels.group }} have differed. {{ $labels.cause }}'
+          description: 'A node that differs copies the acknowledged state by itself. Run `decoraft status`, and make the code that it names deterministic.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#nodes-return-different-answers'
 
       - alert: DecoraftDiskSpaceLow

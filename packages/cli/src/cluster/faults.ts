@@ -21,7 +21,7 @@ const RISKS = {
     'An earlier leader may have finished and acknowledged this call. If so, a skip loses data:',
     '- The changes of the call are lost, although its caller may have received a result.',
     '- Later calls that this leader has acknowledged run without those changes, and may end differently.',
-    '- A node whose state includes the call stops with Corrupted when it returns. It may then need an empty data directory.',
+    '- A node whose state includes the call discards that state when it returns, and copies that of another node.',
   ],
   run: [
     'The leader will run this call without limits, and then every other node. That loses no data.',
@@ -69,7 +69,7 @@ export const skipCommand = defineClusterCommand({
   nextSteps: { NotFound: 'Check the index and --group with `decoraft faults`.' },
   run: withAdmin(async (admin, invocation) => {
     const { group = DEFAULT_GROUP, options, positionals } = invocation;
-    const index = parseIndex(positionals[0]);
+    const index = parseIndex(positionals[0], 'faults');
     const action = options['run'] ? 'run' : 'skip';
     const { undecided: call } = await admin.listFaults();
     if (call?.position.index !== index)
@@ -97,9 +97,10 @@ export const skipCommand = defineClusterCommand({
   }),
 });
 
-function parseIndex(text = ''): number {
-  if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new UsageError(`${text} is not the index of an entry; copy it from \`decoraft faults\``);
+/** @param source The command that shows the index. */
+export function parseIndex(text: string | undefined, source: string): number {
+  if (/^\d{1,15}$/.test(text ?? '')) return Number(text);
+  throw new UsageError(`${text} is not the index of an entry; copy it from \`decoraft ${source}\``);
 }
 
 function requestConfirmation(

@@ -20,7 +20,7 @@ export const statusCommand = defineClusterCommand({
   description:
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
-    'responds and follows the same leader, the group waits for no decision on a call, and every placed ' +
+    'responds, follows the same leader and has its state, the group waits for no decision on a call, and every placed ' +
     'group has a leader.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
@@ -193,17 +193,17 @@ function toStatus({ nodes, view }: ClusterSurvey) {
       appliedIndex: info?.appliedIndex ?? null,
       behind: info ? Math.max(0, view.commitIndex - info.appliedIndex) : null,
       sick: info?.isSick ?? false,
+      divergence: info?.divergence ?? null,
       waiting: info?.waiting ?? [],
       error: info ? null : (error?.message ?? 'it was not found at its address'),
     };
   });
   const voters = members.filter(({ role }) => role !== 'learner');
-  const working = voters.filter(({ leader, sick }) => view.role === 'leader' && leader === view.id && !sick);
+  const isWorking = ({ divergence, leader, sick }: (typeof members)[number]): boolean =>
+    view.role === 'leader' && leader === view.id && !sick && divergence?.isResolved !== false;
+  const working = voters.filter(isWorking);
   return {
-    healthy:
-      view.role === 'leader' &&
-      !view.undecided &&
-      members.every(({ leader, sick }) => leader === view.id && !sick),
+    healthy: view.role === 'leader' && !view.undecided && members.every(isWorking),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
     failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
@@ -232,7 +232,9 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
     ...[term, appliedIndex, behind].map((value) => (value === null ? '-' : formatNumber(value))),
   ]);
   const lines = [...formatTable(columns, rows), ''];
-  for (const { error, id, waiting } of members) {
+  for (const { divergence, error, id, waiting } of members) {
+    if (divergence)
+      lines.push(`${id}: ${divergence.isResolved ? 'had' : 'has'} diverged: ${divergence.description}`);
     if (error) lines.push(`${id}: ${error}`);
     for (const wait of waiting)
       if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
@@ -253,7 +255,20 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
   const sickIds = members.filter(({ sick }) => sick).map(({ id }) => id);
-  if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
+  const divergedIds = members
+    .filter(({ divergence }) => divergence?.isResolved === false)
+    .map(({ id }) => id);
+  if (divergedIds.length > 0 && members.some(({ state }) => state === 'leader'))
+    lines.push(
+      `Degraded: the state of ${divergedIds.join(' and ')} differs. Make the named code deterministic.`,
+    );
+  else if (divergedIds.length > 0)
+    lines.push(
+      'Blocked: no leader has the acknowledged state. Start all nodes, or see `decoraft accept --help`.',
+    );
+  else if (healthy && members.some(({ divergence }) => divergence))
+    lines.push(`All members follow ${leader}, but a state had differed. Make the named code deterministic.`);
+  else if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
   else if (healthy && ailingGroups > 0)
     lines.push(`All members follow ${leader}, but ${ailingGroups} group(s) need attention.`);
   else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);

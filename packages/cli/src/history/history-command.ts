@@ -132,7 +132,7 @@ export function isOnlySnapshot({ end, starts: [start] }: Chain): boolean {
 export async function withReplay<Result>(
   { createTemporaryDirectory, showProgress, signal }: Invocation<object>,
   program: Program,
-  options: { readonly chain: Chain } & Pick<ReplayOptions, 'verifies'>,
+  options: { readonly chain: Chain } & Pick<ReplayOptions, 'ignoresDigests' | 'verifies'>,
   work: (replay: Replay) => Promise<Result>,
 ): Promise<Result> {
   const replay = await program.openReplay({

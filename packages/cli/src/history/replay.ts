@@ -41,6 +41,7 @@ interface ReplayFlags extends VictimFlags {
   readonly grep?: string;
   readonly who?: string;
   readonly check?: true;
+  readonly ignoreHashes?: true;
   readonly against?: string;
 }
 
@@ -88,6 +89,14 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
           '--check',
           'Compare the state with every snapshot and every hash that the cluster has logged.',
         ).conflicts(['grep', 'who', 'json', 'against']),
+      )
+      .addOption(
+        new Option('--ignore-hashes', 'Continue after a call that differs from its first run.').conflicts([
+          'check',
+          'candidate',
+          'keys',
+          'save',
+        ]),
       )
       .addOption(
         new Option(
@@ -178,7 +187,7 @@ async function list(run: Run, spans: readonly Span[]): Promise<void> {
     // The same index means another entry in main.
     const place = root === (options.group ?? DEFAULT_GROUP) ? '' : `  (--group ${root})`;
     terminal.printError(`Replaying ${describeSpan(span)}.`);
-    await withReplay(run, program, { chain }, async (replay) => {
+    await withReplay(run, program, { chain, ignoresDigests: run.options.ignoreHashes }, async (replay) => {
       await seek(replay, chain, after);
       for await (const { commands } of replay.run(last)) {
         for (const command of commands) {
@@ -244,7 +253,7 @@ function show(run: Run, chain: Chain, index: number): Promise<void> {
   const { print } = run.terminal;
   if (index > chain.end.index)
     throw new Error(`entry ${index} is not in the history; choose one up to ${chain.end.index}`);
-  return withReplay(run, run.program, { chain }, async (replay) => {
+  return withReplay(run, run.program, { chain, ignoresDigests: run.options.ignoreHashes }, async (replay) => {
     await seek(replay, chain, index - 1);
     const listChanges = recordChanges(replay);
     // The next entry is the chosen one: set breakpoints in your machines now, and continue.
@@ -270,23 +279,28 @@ async function get(
 ): Promise<unknown> {
   const { chain, last } = getLastSpan(spans, group);
   const [name = '', ...texts] = query;
-  const { children, values } = await withReplay(run, run.program, { chain }, async (replay) => {
-    await seek(replay, chain, last);
-    const choices = replay.listMachines().flatMap(({ name: own, operations, types }) =>
-      Array.from(operations.values(), (operation) => ({
-        name: `${own}.${operation.name}`,
-        machine: { group: chain.group, name: own, types },
-        operation,
-      })),
-    );
-    const queries = choices.filter(({ operation }) => operation.kind === 'qry' && !isIndex(operation));
-    const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
-    const { split } = replay.replica;
-    const holder = split.children.find((one) => one.group === split.findRoute(key));
-    if (holder) return { values: [], children: [holder] };
-    const value = replay.query(machine, operation, args);
-    return { values: [value], children: operation === LIST_KEYS.id ? split.children : [] };
-  });
+  const { children, values } = await withReplay(
+    run,
+    run.program,
+    { chain, ignoresDigests: run.options.ignoreHashes },
+    async (replay) => {
+      await seek(replay, chain, last);
+      const choices = replay.listMachines().flatMap(({ name: own, operations, types }) =>
+        Array.from(operations.values(), (operation) => ({
+          name: `${own}.${operation.name}`,
+          machine: { group: chain.group, name: own, types },
+          operation,
+        })),
+      );
+      const queries = choices.filter(({ operation }) => operation.kind === 'qry' && !isIndex(operation));
+      const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
+      const { split } = replay.replica;
+      const holder = split.children.find((one) => one.group === split.findRoute(key));
+      if (holder) return { values: [], children: [holder] };
+      const value = replay.query(machine, operation, args);
+      return { values: [value], children: operation === LIST_KEYS.id ? split.children : [] };
+    },
+  );
   const all: unknown[] = values;
   for (const child of children) all.push(await get(run, spans, child.group, query));
   return all.length === 1 ? all[0] : (all.flat() as string[]).toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
@@ -317,8 +331,10 @@ async function compareBuilds(run: Run, spans: readonly Span[], against: string):
   const other = await loadApp(against, cwd, run.signal);
   for (const span of spans) {
     const { after, chain, last } = span;
-    const difference = await withReplay(run, run.program, { chain }, (ours) =>
-      withReplay({ ...run, showProgress: () => undefined }, other, { chain }, async (theirs) => {
+    // The comparison of the two builds says more than a digest.
+    const options = { chain, ignoresDigests: true };
+    const difference = await withReplay(run, run.program, options, (ours) =>
+      withReplay({ ...run, showProgress: () => undefined }, other, options, async (theirs) => {
         const found = await findDifference([ours, theirs], findStart(chain, after), last);
         if (!found) assertChildren(ours, spans);
         return found;

@@ -193,6 +193,7 @@ export class MachineDashboard {
 
   #getNode(): RaftNode {
     const { group, servingNode } = this.#group;
+    servingNode?.verification.assertUsable();
     if (servingNode) return servingNode;
     throw new DecoraftError('Unavailable', `group ${group} does not run on this node; use another node`);
   }

@@ -14,6 +14,8 @@
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
  *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
  * - `containment/` fails a call that runs out of time, memory or stack, on all replicas alike: `containment.ts`.
+ * - `verification/` compares each repeated run of a call with its first, and heals a replica that differs:
+ *   `verification.ts`.
  * - `health/` keeps leadership and readers away from a node whose disk hangs: `node-health.ts`.
  * - `node/` is one Raft server of one group. `raft-node.ts` connects its parts. Ticks and messages enter
  *   through `node-driver.ts`, entries through `proposer.ts`, and reads through `linearizable-reads.ts`.
@@ -25,8 +27,6 @@
  *   - queries and events: `query-service.ts`, `live-queries.ts`, `event-service.ts`;
  *   - other nodes: `raft-message-service.ts`, `peer-service.ts`;
  *   - on a node without a replica: `group-relay.ts`; on a node that lags: `read-detour.ts`.
- *
- * Not implemented: repairing a server whose state has diverged. Restart it with an empty disk.
  */
 export { addAccess } from './common/access.js';
 export {
@@ -109,4 +109,5 @@ export { DiskSpace, Volume } from './duties/disk-space.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
 export { runDecided } from './containment/containment.js';
+export { DigestCheck } from './verification/digest-check.js';
 export { Settlement } from './containment/settlement.js';

@@ -12,6 +12,7 @@ import {
   toWellFormed,
   unreachable,
 } from '../base/index.js';
+import type { Divergence } from './digests.js';
 import type { SessionId, SubscriptionId } from './ids.js';
 import {
   type Call,
@@ -86,6 +87,10 @@ export const GROUP_METHOD = {
   listFaults: 'list-faults',
   /** Unary, on the leader: takes a `CallDecision`. */
   decideCall: 'decide-call',
+  /** For operators: continues with the leader's state, although it differs. Takes `Divergence.index`. */
+  acceptState: 'accept-state',
+  /** Like `offerSnapshot`, for a member that has diverged. Fails unless the snapshot has the requested index or more. */
+  offerState: 'offer-state',
   /** Unary, to the leader: a `repair` proposal. Returns a `RepairResponse`. */
   repair: 'repair',
   /** Unary, to the leader: one step that finds, exports or erases the data of a user. See `ErasureSteps`. */
@@ -432,6 +437,8 @@ export interface GroupInfo {
   readonly awaitedBuild?: string;
   /** Set while the server avoids leadership, because its disk is full or slow. */
   readonly isSick?: boolean;
+  /** Set if the state of this server has differed from that of its group, since the start of its process. */
+  readonly divergence?: Divergence;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */

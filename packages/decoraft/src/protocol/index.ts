@@ -97,6 +97,8 @@ export {
   decodeTimestampedProposal,
   LEADER_ENTRY_BYTES,
   readEntryApplied,
+  readEntryFirstRun,
+  readLeaderKind,
   readEntryTime,
   readVerdict,
   encodeClientProposal,
@@ -311,6 +313,17 @@ export {
   type UndecidedCall,
   type VerdictProposal,
 } from './faults.js';
+export {
+  type CallsDiffered,
+  describeDifferingCalls,
+  type Divergence,
+  encodeEngine,
+  type FirstRun,
+  formatAcceptCommand,
+  formatEngine,
+  readFirstRun,
+  writeFirstRun,
+} from './digests.js';
 export type { Rollback } from './group-settings.js';
 export type { RollbackRequest, RollbackStep } from './rollbacks.js';
 export { readMany } from './read-many.js';

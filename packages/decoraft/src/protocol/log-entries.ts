@@ -7,6 +7,7 @@ import {
   type Random,
   unreachable,
 } from '../base/index.js';
+import { FIRST_RUN_BYTES, type FirstRun, readFirstRun, writeFirstRun } from './digests.js';
 import type { FaultReport, VerdictProposal } from './faults.js';
 import {
   type GroupLimits,
@@ -579,8 +580,8 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
 }
 
 /**
- * An entry is this byte, the time, the leader's applied index, the seed, flags, perhaps a principal, and the
- * proposal.
+ * An entry is this byte, the time, the leader's applied index, the seed, flags, perhaps the leader's digest at that
+ * index, perhaps a principal, and the proposal.
  */
 const ENTRY_FORMAT = 5;
 const SEED_BYTES = 16;
@@ -589,6 +590,7 @@ const HEADER_BYTES = 17 + SEED_BYTES;
 export const LEADER_ENTRY_BYTES = 56;
 const HAS_PRINCIPAL = 1;
 const DEFERS_WORK = 2;
+const HAS_FIRST_RUN = 4;
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
@@ -610,6 +612,7 @@ export interface TimestampedProposal {
  *
  * @param random The source of the seed. Only tests omit it.
  * @param applied See {@link readEntryApplied}.
+ * @param firstRun See {@link readEntryFirstRun}.
  */
 export function encodeTimestampedProposal(
   time: number,
@@ -618,12 +621,18 @@ export function encodeTimestampedProposal(
   random: Random = () => 0,
   applied = 0,
   defersWork = false,
+  firstRun?: FirstRun,
 ): Uint8Array {
   const caller = principal ? writePrincipal(new ByteWriter(64), principal).finish() : NO_BYTES;
-  const writer = new ByteWriter(HEADER_BYTES + 1 + caller.length + proposal.length);
+  const writer = new ByteWriter(
+    HEADER_BYTES + 1 + (firstRun ? FIRST_RUN_BYTES : 0) + caller.length + proposal.length,
+  );
   writer.u8(ENTRY_FORMAT).f64(time).u53(applied);
   for (let at = 0; at < SEED_BYTES; at += 4) writer.u32(Math.floor(random() * 2 ** 32));
-  writer.u8((principal ? HAS_PRINCIPAL : 0) | (defersWork ? DEFERS_WORK : 0));
+  writer.u8(
+    (principal ? HAS_PRINCIPAL : 0) | (defersWork ? DEFERS_WORK : 0) | (firstRun ? HAS_FIRST_RUN : 0),
+  );
+  if (firstRun) writeFirstRun(writer, firstRun);
   return writer.raw(caller).raw(proposal).finish();
 }
 
@@ -638,6 +647,7 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
   reader.u53();
   const seed = reader.raw(SEED_BYTES);
   const flags = reader.u8();
+  if (flags & HAS_FIRST_RUN) readFirstRun(reader);
   const entry =
     flags & HAS_PRINCIPAL
       ? { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) }
@@ -662,12 +672,22 @@ export function readEntryApplied(data: Uint8Array): number | undefined {
   return reader.u53();
 }
 
+/** Returns the leader's digest at the index of {@link readEntryApplied}, if the entry has it. */
+export function readEntryFirstRun(data: Uint8Array): FirstRun | undefined {
+  if (data[0] !== ENTRY_FORMAT || (data[HEADER_BYTES]! & HAS_FIRST_RUN) === 0) return undefined;
+  return readFirstRun(new ByteReader(data.subarray(HEADER_BYTES + 1)));
+}
+
+/** Returns the kind of an entry without a principal, as the leader's own entries are. Decodes nothing else. */
+export function readLeaderKind(data: Uint8Array): Proposal['kind'] | undefined {
+  const flags = data[HEADER_BYTES]!;
+  if (data[0] !== ENTRY_FORMAT || flags & HAS_PRINCIPAL) return undefined;
+  return KIND_BY_CODE.get(data[HEADER_BYTES + 1 + (flags & HAS_FIRST_RUN ? FIRST_RUN_BYTES : 0)]!);
+}
+
 /** Returns the proposal of an entry if it is a verdict. Decodes no other entry. */
 export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
-  const isVerdict =
-    data[0] === ENTRY_FORMAT &&
-    (data[HEADER_BYTES]! & HAS_PRINCIPAL) === 0 &&
-    data[HEADER_BYTES + 1] === KIND.verdict;
+  const isVerdict = readLeaderKind(data) === 'verdict';
   return isVerdict ? (decodeTimestampedProposal(data).proposal as VerdictProposal) : undefined;
 }
 

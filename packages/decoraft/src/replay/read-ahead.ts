@@ -1,5 +1,5 @@
 import { type CallPosition, DecoraftError, noopLogger } from '../base/index.js';
-import { runDecided, Settlement } from '../host/index.js';
+import { type DigestCheck, runDecided, Settlement } from '../host/index.js';
 import { describeFault } from '../protocol/index.js';
 import type { Entry } from '../raft/index.js';
 import { openProcessSandbox } from '../sandbox/index.js';
@@ -19,9 +19,12 @@ export class ReadAhead implements CallSupervisor {
   failure: unknown;
   readonly runLocal = runAlone;
   readonly #chain: Chain;
+  readonly #check: DigestCheck | undefined;
   readonly #settlement = new Settlement();
 
-  constructor(chain: Chain) {
+  /** @param check Receives the digests, which also follow their calls. */
+  constructor(chain: Chain, check: DigestCheck | undefined) {
+    this.#check = check;
     this.#chain = chain;
   }
 
@@ -32,6 +35,7 @@ export class ReadAhead implements CallSupervisor {
     for await (const entries of this.#chain.entries(first, this.#chain.end.index)) {
       for (const entry of entries) {
         settlement.read(entry);
+        this.#check?.read(entry);
         if (entry.index <= last) waiting.push(entry);
       }
       const { settledIndex } = settlement;

@@ -91,7 +91,7 @@ export interface RestoredGroup {
   readonly group: string;
   /** The last entry of the old cluster that the state includes; 0 for a new part that starts empty. */
   readonly sourceIndex: number;
-  /** Up to this entry, a snapshot or hash proves the state. Later ones rely on the machines being the same. */
+  /** Up to this entry, a snapshot, hash or digest proves the state. Later ones rely on the machines being the same. */
   readonly verifiedIndex: number;
   /** The log time of `sourceIndex`, in milliseconds since 1970. After `takeBackup`, when that ran. */
   readonly timeMs: number;
@@ -191,6 +191,7 @@ function prepareReplays(scratchDirectory: string, options: RestoreOptions): With
       chain,
       scratchDirectory,
       verifies: !ignoresHashes,
+      ignoresDigests: ignoresHashes,
       signal,
       onProgress: (progress) => onProgress?.({ group: chain.group, ...progress }),
     });
@@ -255,7 +256,7 @@ async function restoreGroup(group: string, target: Target, options: Restore): Pr
     const read = (): AsyncIterable<Uint8Array> =>
       verifySnapshot(replay.replica.view().chunks(), replay.replica.sections);
     await writeGroup(group, { term: replay.term, read }, target, options);
-    return replay.equalIndex;
+    return Math.max(replay.equalIndex, replay.verifiedIndex);
   });
 }
 

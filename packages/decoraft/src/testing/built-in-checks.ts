@@ -63,6 +63,7 @@ const HASHES_PER_MEASUREMENT = 32;
 /** Checks that nodes with the same applied index have the same state, by a hash over all replicated state. */
 export function createEqualStateCheck(
   { splits, stress }: SimulationOptions,
+  expectsDivergence: (() => boolean) | undefined,
   hashes = new StateHashes(),
 ): Check {
   // Large events, many timers and many entities make every hash expensive.
@@ -78,6 +79,8 @@ export function createEqualStateCheck(
   return {
     stepped: (node) => {
       const { appliedIndex, replica } = node.raft;
+      if (expectsDivergence?.()) return;
+      if (node.raft.groupStatus.meters.hasDiverged) throw createDivergenceError(node);
       // The state has no hash within an entry.
       if (replica.calls.isSuspended) return;
       const interval = isSmall && appliedIndex <= alwaysHashedIndex ? 1 : HASH_INTERVAL;
@@ -92,6 +95,17 @@ export function createEqualStateCheck(
       for (const node of nodes) check(node);
     },
   };
+}
+
+function createDivergenceError({ id, raft }: NodeProbe): InvariantViolated {
+  const cause =
+    raft.groupStatus.node?.verification.divergence?.description ?? 'the states of the nodes differed';
+  return new InvariantViolated({
+    fact: 'state-hashes',
+    finding: `on ${id}, ${cause}: a command is not deterministic, or an entry was applied twice or not at all`,
+    nodes: [id],
+    indexes: [raft.appliedIndex],
+  });
 }
 
 /** A node found a command with different results when repeated. */

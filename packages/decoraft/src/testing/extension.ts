@@ -16,6 +16,8 @@ export interface Extension extends Pick<NodeOptions, 'description' | 'openSandbo
   allows(change: 'drain' | 'split'): boolean;
   /** Called for each period with faults. Returns a function that is called at its end. */
   beginFaults(stage: Stage): () => void;
+  /** Whether the run has made a call differ on purpose. The states then only have to be equal at its end. */
+  readonly expectsDivergence?: (() => boolean) | undefined;
   /** Called after every event of a node. May throw a violation. */
   stepped(node: SimulatedNode): void;
 }

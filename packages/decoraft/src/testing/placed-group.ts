@@ -30,7 +30,7 @@ const SPLIT_EVERY_MS = [100, 1_000] as const;
 const HIT_SHARE = 0.3;
 const HIT_WITHIN_MS = 5;
 
-export interface PlacedGroupOptions extends Pick<Extension, 'allows'> {
+export interface PlacedGroupOptions extends Pick<Extension, 'allows' | 'expectsDivergence'> {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
@@ -201,7 +201,12 @@ export class PlacedGroupMonitor {
 
   #add(name: string, checks: readonly Check[]): Group {
     const service = serviceId(groupServiceName(name));
-    const group = { name, service, checks: [createEqualStateCheck(this.#options.simulation), ...checks] };
+    const { expectsDivergence, simulation } = this.#options;
+    const group = {
+      name,
+      service,
+      checks: [createEqualStateCheck(simulation, expectsDivergence), ...checks],
+    };
     this.#groups.set(name, group);
     return group;
   }

@@ -43,8 +43,6 @@ function drawSettings(random: Random): Partial<HostSettings> {
     promotionLagEntries: integerBetween(random, 1, 40),
     snapshotBytes: integerBetween(random, 2_000, 200_000),
     stateCheckEntries: integerBetween(random, 20, 400),
-    // A diverged node stops, and `SimulatedCluster` reports that as a failure.
-    onDivergence: 'stop-minority',
   };
 }
 
@@ -115,6 +113,7 @@ export class Simulation {
           operator: this.#operator,
           randomness,
           simulation: options,
+          expectsDivergence: extension?.expectsDivergence,
           allows: (change) => extension?.allows(change) ?? true,
           hastenFault: (delayMs) => this.#faultInjector.hasten(delayMs),
         })
@@ -159,7 +158,7 @@ export class Simulation {
     const hashes = new StateHashes();
     this.#hostile = options.hostile ? new HostileClient(world, this.#cluster, randomness) : undefined;
     this.#checks = [
-      createEqualStateCheck(options, hashes),
+      createEqualStateCheck(options, extension?.expectsDivergence, hashes),
       createRaftCheck(),
       ...(options.hostile ? [createHostileCheck(world, this.#cluster, hashes)] : []),
       ...(options.placed ? [] : checks.map((create) => create())),

@@ -59,6 +59,7 @@ beforeEach(() => {
     events: { announce: ignore },
     yieldToEventLoop: () => new Promise((resolve) => turns.push(resolve)),
     soon: setImmediate,
+    verification: { read: ignore, applied: ignore, restored: ignore, hasDiverged: false, isConfirmed: true },
     containment: { read: ignore, mayApply: () => true, applied: ignore },
     hasLeader: () => true,
     listener: {

@@ -26,7 +26,6 @@ describe('settings', () => {
     ['maxClientProposalBytes', 1.5, 'an integer of at least 1, got 1.5'],
     ['tickMs', 0, 'a number of milliseconds above 0 and at most 2147483647, got 0'],
     ['leaseReads', 'yes', "true or false, got 'yes'"],
-    ['onDivergence', 'ignore', "'report' or 'stop-minority', got 'ignore'"],
     ['electionTicks', 2, 'above heartbeatTicks, 2, got 2'],
   ])('reject %s = %s', (name, value, message) => {
     expect(() => resolveSettings({ [name]: value })).toThrow(`settings: ${name} must be ${message}`);

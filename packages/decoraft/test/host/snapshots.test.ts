@@ -87,6 +87,7 @@ function snapshotsWith(
       },
     },
     whenBetweenEntries: () => pausedEntry,
+    confirm: async () => undefined,
     onFatal: (error) => fatal.push(error),
   });
   snapshots.setMembers(['a']);
@@ -234,17 +235,6 @@ describe('a follower with a large state', () => {
     snapshots.adopt(viewAt(1));
     await apply(snapshots, 1);
     expect([closed, hashed]).toEqual([[1], [1]]);
-  });
-
-  it('still counts the commands that a restart would replay', async () => {
-    const snapshots = snapshotsWith({}, { isLeader: false, snapshotBytes: 8 * 2 ** 20 });
-    await apply(snapshots, 1);
-    snapshots.applied(0, 499);
-    ahead = 1;
-    snapshots.adopt(viewAt(1));
-    expect(snapshots.replayLength).toBe(500);
-    await snapshots.take();
-    expect(snapshots.replayLength).toBe(0);
   });
 
   it('takes another snapshot if a member has joined during its wait', async () => {

@@ -331,8 +331,10 @@ describe('a group restored from a backup', () => {
       yield image;
     }
     const restored = new Cluster();
-    for (const names of [NAMES, [...NAMES].toReversed()])
-      await restored.join(names).restoreFrom(removeSessions(whole(), 500, []));
+    for (const names of [NAMES, [...NAMES].toReversed()]) {
+      const replica = restored.join(names);
+      await replica.restoreFrom(removeSessions(whole(), 500, replica.sections));
+    }
     restored.index = 500;
     expect([...restored.of('first').owners]).toEqual([['a', ann]]);
     const again = restored.join();

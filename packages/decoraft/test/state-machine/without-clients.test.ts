@@ -52,7 +52,7 @@ describe('a snapshot without client sessions', () => {
     expect(before.sessions.get(session)).toBeDefined();
     for (const length of [1, 7, 1_000_000]) {
       const after = createReplica();
-      await after.restoreFrom(removeSessions(split(before.snapshot(), length), INDEX, []));
+      await after.restoreFrom(removeSessions(split(before.snapshot(), length), INDEX, after.sections));
       expect(after.appliedIndex).toBe(INDEX);
       expect(after.time).toBe(before.time);
       expect([...after.sessions.all()]).toMatchObject([{ id: session, timeoutMs: 0, replyBytes: 0 }]);
@@ -76,7 +76,7 @@ describe('a snapshot without client sessions', () => {
     alarms.command('setFor', 200, 'b');
     alarms.pass(1_100);
     const after = alarmReplica();
-    await after.restoreFrom(removeSessions(split(alarms.replicas[0].snapshot(), 10), INDEX, []));
+    await after.restoreFrom(removeSessions(split(alarms.replicas[0].snapshot(), 10), INDEX, after.sections));
     expect(after.timers.count).toBe(1);
     expect(alarms.names(after)).toEqual(['a']);
     const advance = encodeProposal({ kind: 'advance-time' });

@@ -17,6 +17,8 @@ export interface NodeView {
   readonly cluster: number;
   readonly state: NodeState;
   readonly isLeader: boolean;
+  /** Whether this node leads as far as Raft is concerned. It is only {@link isLeader} if it has not diverged. */
+  readonly isElected: boolean;
   /** Address of the leader; `undefined` if none is known. */
   readonly leaderAddress: string | undefined;
   readonly members: MemberDirectory;

@@ -63,15 +63,6 @@ export interface NodeSettings {
    * trigger another one.
    */
   readonly stateCheckEntries: number;
-  /**
-   * Reaction of a server whose state differs from the majority's. All servers log the divergence and emit an
-   * event in any case.
-   *
-   * - `report` does nothing more. If a nondeterministic command is the cause, the majority may be wrong too,
-   *   and only the operator can decide.
-   * - `stop-minority` stops the server, so that it cannot return wrong results.
-   */
-  readonly onDivergence: 'report' | 'stop-minority';
 }
 
 /**
@@ -153,7 +144,6 @@ const NODE_SETTING_TYPES = {
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
   maxHistoryMs: is.withDefault(is.integer(1_000), 7 * DAY_MS),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
-  onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
 };
 
 const NODE_SETTINGS = is.options<NodeSettings>({

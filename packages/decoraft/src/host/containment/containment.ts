@@ -112,7 +112,7 @@ export class Containment implements CallSupervisor {
   }
 
   mayApply(entry: Entry): boolean {
-    return entry.index <= this.#settlement.settledIndex || this.#runsFirst || !hasProposal(entry);
+    return entry.index <= this.#settlement.settledIndex || this.runsFirst || !hasProposal(entry);
   }
 
   /** Must be called after entries were applied, or a snapshot was restored. */
@@ -124,7 +124,7 @@ export class Containment implements CallSupervisor {
   /** The index that the messages of this node announce as settled; 0 for none. */
   get announcement(): number {
     const { appliedIndex } = this.#options.node.replica;
-    return this.#runsFirst && !this.#settlement.hasVerdicts ? appliedIndex : 0;
+    return this.runsFirst && !this.#settlement.hasVerdicts ? appliedIndex : 0;
   }
 
   /** Takes the {@link announcement} of another node. */
@@ -156,13 +156,17 @@ export class Containment implements CallSupervisor {
 
   /** Whether this node leads and has applied the entries of its predecessors, so that it has seen every logged command. */
   get hasAppliedInherited(): boolean {
-    return this.#runsFirst && this.#options.node.replica.appliedIndex >= this.#termStartIndex;
+    return this.runsFirst && this.#options.node.replica.appliedIndex >= this.#termStartIndex;
   }
 
-  /** Whether this node leads, and has read a committed entry of its term. It has then read all earlier verdicts. */
-  get #runsFirst(): boolean {
-    const { role, term } = this.#options.node.state;
-    return role === 'leader' && this.#settlement.readTerm === term;
+  /** Whether this node has read a committed entry of the current term, and so all earlier verdicts and digests. */
+  get hasReadInherited(): boolean {
+    return this.#settlement.readTerm === this.#options.node.state.term;
+  }
+
+  /** Whether this node may run a call that no other node has run: see rule 1. */
+  get runsFirst(): boolean {
+    return this.#options.node.state.role === 'leader' && this.hasReadInherited;
   }
 
   // Calls of the log
@@ -173,7 +177,7 @@ export class Containment implements CallSupervisor {
     if (verdict) return { kind: 'failed', verdict };
     try {
       if (settlement.isDecided(position)) return runDecided(call, position, body);
-      return this.#runsFirst ? this.#runUndecided(call, position, body) : SUSPENDED;
+      return this.runsFirst ? this.#runUndecided(call, position, body) : SUSPENDED;
     } catch (fatal) {
       this.#options.fail(fatal);
       return SUSPENDED;

@@ -31,7 +31,7 @@ const REQUEST_INTERVAL_MS = 100;
 const LONG_TRY_AFTER_MS = 10_000;
 
 export interface InquiriesOptions {
-  readonly node: Pick<NodeView, 'id' | 'isLeader' | 'members' | 'replica' | 'state'>;
+  readonly node: Pick<NodeView, 'id' | 'isElected' | 'isLeader' | 'members' | 'replica' | 'state'>;
   readonly log: Pick<LogStore, 'term'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -110,7 +110,7 @@ export class Inquiries {
     }
     const hasPassed = promises.hasFinished(position) || position.index <= node.replica.appliedIndex;
     return {
-      terms: promises.listTerms(position, node.isLeader ? node.state.term : undefined),
+      terms: promises.listTerms(position, node.isElected ? node.state.term : undefined),
       hasFinished: hasPassed && term === node.state.term,
     };
   }

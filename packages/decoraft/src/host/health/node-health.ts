@@ -8,6 +8,8 @@
  *   receives none, and lets the others campaign first.
  * - A follower *lags* if it takes too long to apply what its leader has applied. Its readers go elsewhere.
  *
+ * A node that has diverged is treated as both, for exactly as long: see `verification/`.
+ *
  * Both are comparisons, so equally slow disks or links change nothing. `disk-delays.ts` measures, Raft's messages
  * carry the results, and `sickness.ts` decides when a node is well again.
  *
@@ -49,6 +51,7 @@ interface NodeHealthOptions extends DiskDelaysOptions {
   readonly service: number;
   readonly pacer: ElectionPacer | undefined;
   readonly isDiskFull: () => boolean;
+  readonly hasDiverged: () => boolean;
   /** See `Leadership.transfer`. */
   readonly transfer: (to: NodeId) => Promise<void>;
 }
@@ -91,14 +94,20 @@ export class NodeHealth {
   /** Whether the leader responds, and would serve readers much better than this node. */
   get isLagging(): boolean {
     const { electionTimeoutMs, node, settings } = this.#options;
+    if (this.#options.hasDiverged()) return this.hasServingLeader;
     const lagMs = Math.max(this.#applyLag.currentMs, this.#applyLag.lastMs);
     const limitMs = this.isSick ? settings.tickMs : Math.max(electionTimeoutMs, this.#lateMs);
     return lagMs >= limitMs && node.replica.appliedIndex < this.#leaderIndex;
   }
 
+  /** Whether another node leads, and has recently reported that it runs calls. */
+  get hasServingLeader(): boolean {
+    return this.#leaderIndex > 0;
+  }
+
   /** The part of this node's messages by which its peers judge it and themselves. */
   get report(): HealthReport {
-    return { isSick: this.isSick, diskDelayMs: this.#disk.recentMs };
+    return { isSick: this.#avoidsLeadership, diskDelayMs: this.#disk.recentMs };
   }
 
   receive({ health, message, settled = 0 }: AddressedMessage): void {
@@ -117,8 +126,8 @@ export class NodeHealth {
 
   /** Must be called on every tick, also in a quiescent group. */
   tick(count: number): void {
-    const { isDiskFull, node, raft, settings } = this.#options;
-    if (raft.isQuiescent && !this.isSick && !isDiskFull()) return;
+    const { hasDiverged, isDiskFull, node, raft, settings } = this.#options;
+    if (raft.isQuiescent && !this.#avoidsLeadership && !isDiskFull()) return;
     this.#disk.tick(count);
     this.#updatePeers();
     this.#applyLag.sample(node.replica.appliedIndex, this.#leaderIndex, settings.tickMs);
@@ -126,6 +135,13 @@ export class NodeHealth {
     const symptom = this.#findSymptom();
     if (symptom) this.#handleSymptom(symptom);
     else if (this.isSick) this.#recover();
+    raft.deferCampaigns(this.#avoidsLeadership);
+    const shouldHandOver = symptom !== undefined || hasDiverged();
+    if (shouldHandOver && node.isElected && !this.#isHandingOver) void this.#maybeHandOver(symptom);
+  }
+
+  get #avoidsLeadership(): boolean {
+    return this.isSick || this.#options.hasDiverged();
   }
 
   get #leaderIndex(): number {
@@ -144,7 +160,7 @@ export class NodeHealth {
       if (peer.ageMs > electionTimeoutMs) this.#peers.delete(id);
       else if (node.voters.includes(id as NodeId)) delays.push(peer.diskDelayMs);
       // A quiescent leader would never receive the report of the recovery.
-      if (peer.isSick && node.isLeader) raft.wake();
+      if (peer.isSick && node.isElected) raft.wake();
     }
     // A leader is compared with the fastest majority without it. A follower usually has only its leader's report.
     const fastest = delays.toSorted((left, right) => left - right).slice(0, this.#quorum);
@@ -178,25 +194,22 @@ export class NodeHealth {
   }
 
   #handleSymptom(symptom: Symptom): void {
-    const { clock, logger, node, raft } = this.#options;
+    const { clock, logger } = this.#options;
     if (!this.isSick)
       logger.log('warn', `this node avoids leadership, because ${DESCRIPTIONS[symptom]}; check the disk`);
     this.#sickness.addSymptom(symptom, clock.monotonicMs());
-    raft.deferCampaigns(true);
-    if (node.isLeader && !this.#isHandingOver) void this.#maybeHandOver(symptom);
   }
 
   #recover(): void {
-    const { clock, logger, pacer, raft, service, settings } = this.#options;
+    const { clock, logger, pacer, service, settings } = this.#options;
     this.#disk.maybeProbe();
     this.#sickness.addRecovery(settings.tickMs, clock.monotonicMs());
     if (this.isSick) return;
-    raft.deferCampaigns(false);
     pacer?.leave(service);
     logger.log('info', 'the disk of this node works again, so it may lead');
   }
 
-  async #maybeHandOver(symptom: Symptom): Promise<void> {
+  async #maybeHandOver(symptom: Symptom | undefined): Promise<void> {
     const { logger, pacer, service, transfer } = this.#options;
     const [successor] = this.#listSuccessors();
     if (!successor) return;

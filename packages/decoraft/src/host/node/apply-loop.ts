@@ -9,6 +9,7 @@ import {
 } from '../../state-machine/index.js';
 import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
 import type { Containment } from '../containment/containment.js';
+import type { Verification } from '../verification/verification.js';
 import type { EventDelivery } from './event-delivery.js';
 import type { LinearizableReads } from './linearizable-reads.js';
 import type { PendingProposals } from './pending-proposals.js';
@@ -19,6 +20,8 @@ import type { PendingProposals } from './pending-proposals.js';
  */
 const TURN_MS = 5;
 const MAX_TURN_MS = 50;
+/** The size of the entries that are read back from the log at once. */
+const READ_BYTES = 2 ** 20;
 
 /** Notified by the apply loop, in the order of the log. */
 export interface ApplyListener {
@@ -48,6 +51,7 @@ export interface ApplyLoopOptions {
   readonly reads: Pick<LinearizableReads, 'advance'>;
   readonly events: Pick<EventDelivery, 'announce'>;
   readonly containment: Pick<Containment, 'applied' | 'mayApply' | 'read'>;
+  readonly verification: Pick<Verification, 'applied' | 'hasDiverged' | 'isConfirmed' | 'read' | 'restored'>;
   readonly hasLeader: () => boolean;
   readonly listener: ApplyListener;
   readonly yieldToEventLoop: YieldToEventLoop;
@@ -56,6 +60,8 @@ export interface ApplyLoopOptions {
 
 type Work =
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  /** The entries after the state, up to `last`, which are only in the log. */
+  | { readonly kind: 'backlog'; readonly last: Index }
   | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata };
 
 /**
@@ -67,6 +73,7 @@ type Work =
  * remaining entries, or the rest of an entry that has paused, are applied in another turn.
  *
  * An entry also waits until `Containment` allows it: on a follower, until the leader has applied it.
+ * A replica that has diverged applies no entry until a snapshot replaces its state.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
@@ -84,6 +91,7 @@ export class ApplyLoop {
   #waitedAfter: number | undefined;
   /** The last index that the core counts as applied. */
   #reportedIndex = 0;
+  #isClosing = false;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;
 
@@ -94,6 +102,7 @@ export class ApplyLoop {
   apply(entries: readonly Entry[]): void {
     if (entries.length > 0) {
       this.#options.containment.read(entries);
+      this.#options.verification.read(entries);
       this.#add({ kind: 'entries', entries });
     } else if (this.#isWaiting) this.#applyQueued();
   }
@@ -126,13 +135,16 @@ export class ApplyLoop {
   }
 
   #passAhead(): void {
-    const { group, listener } = this.#options;
+    const { group, listener, verification } = this.#options;
     const before = this.#reportedIndex;
     for (const work of this.#queue) {
       if (work.kind !== 'entries' || work.entries.at(-1)!.index <= before) continue;
       for (const entry of work.entries) group.noteAddresses(entry);
       this.#report(work.entries.at(-1)!.index);
     }
+    // A divergence may last for hours, so its entries must not stay in memory.
+    if (verification.hasDiverged && this.#queue.every(({ kind }) => kind !== 'snapshot'))
+      this.#queue.splice(0, Infinity, { kind: 'backlog', last: this.#reportedIndex as Index });
     if (this.#reportedIndex > before) listener.passedAhead();
   }
 
@@ -146,6 +158,17 @@ export class ApplyLoop {
   /** Replaces the state with a snapshot from another server that the log has installed (§7). */
   restore(metadata: SnapshotMetadata): void {
     this.#add({ kind: 'snapshot', metadata });
+  }
+
+  /** Like {@link restore}, for a snapshot of entries that this loop has received. It precedes all queued work. */
+  replaceState(metadata: SnapshotMetadata): void {
+    this.#queue.unshift({ kind: 'snapshot', metadata });
+    this.#applyQueued();
+  }
+
+  /** Begins no further entry once the state is confirmed, so that a last snapshot covers all that has run. */
+  finish(): void {
+    this.#isClosing = true;
   }
 
   /**
@@ -212,7 +235,7 @@ export class ApplyLoop {
 
   /** Without a leader, the wait only ends after an election, which must not be delayed. */
   #beginWait(): void {
-    if (!this.#options.hasLeader()) this.#passAhead();
+    if (!this.#options.hasLeader() || this.#options.verification.hasDiverged) this.#passAhead();
   }
 
   /** A backlog gets as much time as other work has just had, or new requests would starve the committed ones. */
@@ -237,17 +260,39 @@ export class ApplyLoop {
   }
 
   #perform(work: Work): Promise<void> | undefined {
-    const { group } = this.#options;
+    const { group, verification } = this.#options;
     switch (work.kind) {
       case 'entries':
-        if (group.needsSettling && !this.#paused) return this.#applySettled(work.entries);
+        if (group.needsSettling && !this.#paused && !verification.hasDiverged)
+          return this.#applySettled(work.entries);
         this.#apply(work.entries);
+        return undefined;
+      case 'backlog':
+        this.#readBacklog(work.last);
         return undefined;
       case 'snapshot':
         return this.#restore(work.metadata);
       default:
         return unreachable(work);
     }
+  }
+
+  /** Puts the next entries of a backlog at the front of the queue. */
+  #readBacklog(last: Index): void {
+    const { group, log, verification } = this.#options;
+    const first = (group.appliedIndex + 1) as Index;
+    if (first > last) return;
+    this.#queue.unshift({ kind: 'backlog', last });
+    // If the log lacks the entries, a snapshot has replaced them, and will be queued when it is durable.
+    this.#isWaiting = verification.hasDiverged || first < log.firstIndex();
+    if (!this.#isWaiting)
+      this.#queue.unshift({ kind: 'entries', entries: log.entries(first, (last + 1) as Index, READ_BYTES) });
+  }
+
+  #mayApply(entry: Entry): boolean {
+    const { containment, verification } = this.#options;
+    const hasFinished = this.#isClosing && !this.#paused && verification.isConfirmed;
+    return !hasFinished && !verification.hasDiverged && containment.mayApply(entry);
   }
 
   async #applySettled(entries: readonly Entry[]): Promise<void> {
@@ -262,7 +307,8 @@ export class ApplyLoop {
    * the queue.
    */
   #apply(entries: readonly Entry[]): void {
-    const { clock, containment, events, group, listener, log, proposals, raft, reads } = this.#options;
+    const { clock, containment, events, group, listener, log, proposals, raft, reads, verification } =
+      this.#options;
     const startMs = clock.monotonicMs();
     const notices: DeliveryNotice[] = [];
     let count = 0;
@@ -271,7 +317,7 @@ export class ApplyLoop {
     let hasConfiguration = false;
     for (const entry of entries) {
       if (this.#isStopped) return;
-      this.#isWaiting = !containment.mayApply(entry);
+      this.#isWaiting = !this.#mayApply(entry);
       if (this.#isWaiting) break;
       const applied = group.apply(entry, this.#hasTurnEnded);
       if (!applied) {
@@ -285,6 +331,7 @@ export class ApplyLoop {
       hasConfiguration ||= entry.kind === 'configuration';
       count += 1;
       bytes += entry.data.length;
+      verification.applied();
       proposals.settle(entry.index, entry.term, applied);
       if (applied.notices) notices.push(...applied.notices);
       if (applied.effects) listener.handleEffects(applied.effects);
@@ -308,7 +355,8 @@ export class ApplyLoop {
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {
-    const { containment, group, listener, log, proposals, reads, yieldToEventLoop } = this.#options;
+    const { containment, group, listener, log, proposals, reads, verification, yieldToEventLoop } =
+      this.#options;
     this.#restoring = createDeferred();
     try {
       this.#endPause();
@@ -318,6 +366,8 @@ export class ApplyLoop {
       try {
         // A newer snapshot has been installed since; its restore is already in the queue.
         if (stored?.index !== index || this.#isStopped) return;
+        // A variable of a module may have caused the divergence.
+        if (verification.hasDiverged) group.replica.reloadCode();
         await group.restore(stored, yieldToEventLoop);
       } finally {
         await stored?.close();
@@ -326,6 +376,7 @@ export class ApplyLoop {
       containment.applied(index);
       this.#report(index);
       proposals.coveredBySnapshot(index);
+      verification.restored();
       reads.advance(index);
       listener.configurationApplied(group.configuration);
       listener.handleEffects(findUpgrades(before, group.replica.machines.activations.all, index));

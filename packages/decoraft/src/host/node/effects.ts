@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
+import { type Logger, ThrottledLogger } from '../../base/index.js';
 import { isSystemMachine, machineId } from '../../protocol/index.js';
 import type {
   DeliveryFailed,
@@ -14,6 +14,7 @@ import type {
 import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
+import type { Verification } from '../verification/verification.js';
 import type { RaftNodeOptions } from './node-options.js';
 
 const FAILURES = {
@@ -34,8 +35,7 @@ export interface EffectHandlerParts {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly checker: Pick<DivergenceChecker, 'due'>;
   readonly snapshots: Pick<SnapshotScheduler, 'adopt' | 'requireCoverage'>;
-  /** Stops the node after a fatal error. */
-  readonly fail: (error: unknown) => void;
+  readonly verification: Pick<Verification, 'diverge'>;
 }
 
 /**
@@ -71,12 +71,8 @@ export class EffectHandler {
       if (effect.kind === 'run-paused') this.#logPause(effect);
       if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
+      if (effect.kind === 'diverged') this.#handleDivergence(effect);
     }
-    const found = effects.filter((effect) => effect.kind === 'diverged');
-    for (const diverged of found) this.#reportDivergence(diverged);
-    const { id, settings } = this.#options;
-    const own = found.filter(({ minority }) => minority.includes(id));
-    if (settings.onDivergence === 'stop-minority' && own.length > 0) this.#stopDiverged(own);
   }
 
   /**
@@ -116,25 +112,18 @@ export class EffectHandler {
     if (!isSystemMachine(machineId(machine))) onVersion(change);
   }
 
-  #reportDivergence(found: DivergenceFound): void {
-    const { onDiverged, ports } = this.#options;
+  #handleDivergence(found: DivergenceFound): void {
+    const { id, onDiverged, ports } = this.#options;
     const { index, machine, minority, nodes } = found;
     const hashes = Object.fromEntries(nodes.map(({ hash, node }) => [node, hash]));
     const message = `the state of machine ${machine} differs between servers at index ${index}`;
     ports.logger.log('error', message, { machine, index, nodes: hashes, minority });
-    try {
-      onDiverged(found);
-    } catch (thrown) {
-      ports.logger.log('error', 'a listener failed', { reason: getErrorMessage(thrown) });
-    }
-  }
-
-  /** Stops this server, because its state differs from the majority's. */
-  #stopDiverged(found: readonly DivergenceFound[]): void {
-    const names = found.map(({ machine }) => machine).join(', ');
-    const message =
-      `this server's state of machine ${names} differs from the majority's at index ${found[0]?.index}; ` +
-      `start it with an empty directory`;
-    this.#parts.fail(new DecoraftError('Corrupted', message, { data: found }));
+    onDiverged(found);
+    // The leader keeps its state, from which it has answered clients.
+    if (minority.includes(id) && !this.#parts.node.isLeader)
+      this.#parts.verification.diverge(
+        index,
+        `machine ${machine} differed from the majority at entry ${index}`,
+      );
   }
 }

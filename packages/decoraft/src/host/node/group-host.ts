@@ -38,6 +38,7 @@ export function getStartedNode(host: GroupHost): RaftNode {
 /** Like {@link getStartedNode}, and throws `NotLeader` unless the node leads. */
 export function getLeaderNode(host: GroupHost): RaftNode {
   const node = getStartedNode(host);
+  if (node.isElected) node.verification.assertUsable();
   if (!node.isLeader) throw createNotLeaderError(node);
   return node;
 }

@@ -11,19 +11,28 @@ interface LeadershipParts {
   readonly isStopped: () => boolean;
   /** Whether another member has reported that it should not lead. */
   readonly isSick: (id: NodeId) => boolean;
+  readonly hasDiverged: () => boolean;
+  /** Called when Raft has made this node the leader. */
+  readonly elected: (term: number) => void;
   /** Ends the work that only a leader can finish. Called before {@link changed}. */
   readonly resigned: () => void;
   /** Called after role, leader or term has changed. */
   readonly changed: (state: NodeState, previous: NodeState) => void;
 }
 
-/** Tracks which node leads, and transfers the leadership of this one (thesis §3.10). */
+/**
+ * Tracks which node leads, and transfers the leadership of this one (thesis §3.10).
+ *
+ * A node that has diverged may have the only log that can win an election. It then replicates that log, but must not
+ * act on its state. So it shows itself to all other parts as a follower without a leader.
+ */
 export class Leadership {
   readonly #options: RaftNodeOptions;
   readonly #parts: LeadershipParts;
   /** The callers that wait for a transfer. */
   readonly #waiting = new Set<Deferred<void>>();
   #state: NodeState;
+  #raftState: NodeState;
   /** Monotonic time at which this node started or last had a leader. */
   #leaderLostMs: number;
 
@@ -32,10 +41,16 @@ export class Leadership {
     this.#parts = parts;
     this.#leaderLostMs = options.ports.clock.monotonicMs();
     this.#state = { role: 'follower', leader: NO_NODE, term: options.log.hardState().term };
+    this.#raftState = this.#state;
   }
 
   get state(): NodeState {
     return this.#state;
+  }
+
+  /** See `NodeView.isElected`. */
+  get isElected(): boolean {
+    return this.#raftState.role === 'leader';
   }
 
   /** Milliseconds for which this node has had no leader; 0 while it has one. */
@@ -46,14 +61,14 @@ export class Leadership {
   /** Whether this node has no leader, and must let other groups find theirs first. */
   get awaitsTurn(): boolean {
     const { service, shared } = this.#options;
-    return !this.#state.leader && !this.#parts.isStopped() && shared.pacer?.hasTurn(service) === false;
+    return !this.#raftState.leader && !this.#parts.isStopped() && shared.pacer?.hasTurn(service) === false;
   }
 
   update({ hardState, softState }: Ready): void {
     if (!softState && (!hardState || hardState.term === this.#state.term)) return;
     this.#enter({
-      role: softState?.role ?? this.#state.role,
-      leader: softState?.leader ?? this.#state.leader,
+      role: softState?.role ?? this.#raftState.role,
+      leader: softState?.leader ?? this.#raftState.leader,
       term: hardState?.term ?? this.#state.term,
     });
   }
@@ -77,14 +92,28 @@ export class Leadership {
     await ended;
   }
 
-  #enter(next: NodeState): void {
+  /** Must be called when this node has diverged or recovered. */
+  refresh(): void {
+    this.#enter(this.#raftState);
+  }
+
+  #enter(raftState: NodeState): void {
+    const { role, term } = raftState;
+    const wasElected = this.isElected;
+    if (role === 'leader' && (!wasElected || term !== this.#raftState.term)) this.#parts.elected(term);
+    this.#raftState = raftState;
+    if (raftState.leader) this.#options.shared.pacer?.leave(this.#options.service);
+    if (wasElected && role !== 'leader') this.#resign();
+    const isHidden = role === 'leader' && this.#parts.hasDiverged();
+    this.#show(isHidden ? { role: 'follower', leader: NO_NODE, term } : raftState);
+  }
+
+  #show(next: NodeState): void {
     const before = this.#state;
     if (next.role === before.role && next.leader === before.leader && next.term === before.term) return;
     this.#state = next;
     if (next.leader) this.#options.meters.leaderFound(next.term);
     else if (before.leader) this.#leaderLostMs = this.#options.ports.clock.monotonicMs();
-    if (next.leader) this.#options.shared.pacer?.leave(this.#options.service);
-    if (before.role === 'leader' && next.role !== 'leader') this.#resign();
     this.#parts.changed(next, before);
   }
 
@@ -95,7 +124,7 @@ export class Leadership {
       throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
     }
     if (to !== undefined && this.#parts.isSick(transferee)) {
-      const message = `${transferee} cannot be made leader, because its disk is full or slow`;
+      const message = `${transferee} cannot be made leader, because its disk is full or slow, or it has diverged`;
       throw createRefusal('Unavailable', `${message}; choose another voter, or retry when it has recovered`);
     }
     const result = this.#parts.raft.transferLeadership(transferee);

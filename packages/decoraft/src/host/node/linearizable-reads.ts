@@ -30,6 +30,8 @@ export interface LinearizableReadsOptions {
   readonly raft: Pick<Raft, 'readIndex'>;
   /** Schedules a turn, which calls {@link LinearizableReads.flush}. */
   readonly turnSoon: () => void;
+  /** Throws while the state must not be read. */
+  readonly assertUsable?: () => void;
   /** Maximum number of pending reads. */
   readonly limit: number;
   /** Ticks after which a request to the leader is repeated: it or its response may have been lost. */
@@ -115,6 +117,7 @@ export class LinearizableReads {
   /** @throws DecoraftError If no more reads may be pending. */
   #assertCapacity(): void {
     if (this.#closed) throw this.#closed;
+    this.#options.assertUsable?.();
     const { limit } = this.#options;
     if (this.#pending >= limit)
       throw createRefusal('Overloaded', `${limit} reads are pending on this node; retry later`);
@@ -191,6 +194,11 @@ export class LinearizableReads {
   /** Rejects all current and future reads. */
   close(error: DecoraftError): void {
     this.#closed = error;
+    this.rejectAll(error);
+  }
+
+  /** Rejects all current reads. */
+  rejectAll(error: DecoraftError): void {
     this.abandon(error);
     for (const batch of this.#queue) this.#reject(batch, error);
     for (const { deferred } of this.#waiting) deferred.reject(error);

@@ -7,6 +7,8 @@ import type { Containment } from '../containment/containment.js';
 import type { NodeHealth } from '../health/node-health.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
+import type { StateFetcher } from '../verification/state-fetcher.js';
+import type { Verification } from '../verification/verification.js';
 import type { Leadership } from './leadership.js';
 import type { LogTimeAdvancer } from './log-time-advancer.js';
 import type { RaftNodeOptions } from './node-options.js';
@@ -17,6 +19,8 @@ interface NodeDriverParts extends Omit<ReadyLoopParts, 'fail' | 'updateState'> {
   readonly loop: ReadyLoop;
   readonly containment: Containment;
   readonly health: NodeHealth;
+  readonly verification: Verification;
+  readonly fetcher: StateFetcher;
   readonly leadership: Leadership;
   readonly scheduler: SnapshotScheduler;
   readonly checker: DivergenceChecker;
@@ -82,6 +86,8 @@ export class NodeDriver {
     applyLoop.stop();
     containment.stop();
     checker.stop();
+    this.#parts.verification.stop();
+    this.#parts.fetcher.stop();
     transfers.cancelAll();
     receiver.cancel();
     void scheduler.cancel();
@@ -121,7 +127,7 @@ export class NodeDriver {
     const { loop, node, raft } = this.#parts;
     const { voters, votersOutgoing } = raft.status().configuration;
     const isOnlyVoter = voters.length === 1 && voters[0] === node.id && votersOutgoing.length === 0;
-    if (isOnlyVoter && node.state.role === 'follower') loop.input(() => raft.campaign());
+    if (isOnlyVoter && node.state.role === 'follower' && !node.isElected) loop.input(() => raft.campaign());
   }
 
   /**
@@ -131,6 +137,8 @@ export class NodeDriver {
   #tick(count: number, at: number | undefined): void {
     const { applyLoop, leadership, loop, node, raft, reads, scheduler, timeAdvancer } = this.#parts;
     this.#parts.health.tick(count);
+    this.#parts.verification.tick();
+    this.#parts.fetcher.tick();
     // A quiescent core ignores ticks, but pending reads still need them.
     if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();
     // No election starts within the first ticks, so a turn is not spent on waiting for them.
@@ -138,7 +146,7 @@ export class NodeDriver {
     const mayCampaign = this.#leaderlessTicks >= this.#options.settings.electionTicks;
     if (mayCampaign && !reads.isWaiting && leadership.awaitsTurn) return;
     loop.input(() => {
-      for (let remaining = node.isLeader ? count : 1; remaining > 0; remaining--) {
+      for (let remaining = node.isElected ? count : 1; remaining > 0; remaining--) {
         raft.tick(at === undefined ? undefined : at - remaining + 1);
       }
       reads.tick();

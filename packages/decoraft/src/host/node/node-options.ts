@@ -1,5 +1,5 @@
 import { createChildLogger, type Logger, type Principal, type Sandbox } from '../../base/index.js';
-import { MIN_MESSAGE_BYTES } from '../../protocol/index.js';
+import { type CallsDiffered, MIN_MESSAGE_BYTES } from '../../protocol/index.js';
 import type { Configuration, LogStore, NodeId, RaftOptions } from '../../raft/index.js';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../../state-machine/index.js';
 import type { GroupMeters } from '../common/group-meters.js';
@@ -67,8 +67,8 @@ export interface RaftNodeOptions {
   readonly onApplied?: () => void;
   /** Called after a new configuration has taken effect. */
   readonly onConfiguration: (configuration: Configuration) => void;
-  /** Called on all servers when their states differ. */
-  readonly onDiverged: (found: DivergenceFound) => void;
+  /** See the event `diverged`. Must not throw. */
+  readonly onDiverged: (found: CallsDiffered | DivergenceFound) => void;
   /**
    * Called on all servers when the group has switched to another version of a machine, or its migration
    * failed.

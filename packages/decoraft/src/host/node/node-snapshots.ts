@@ -45,12 +45,11 @@ export class NodeSnapshots {
     this.#options = options;
   }
 
-  /** Number of commands and other entries that a restart would replay now. */
-  get replayLength(): number {
-    return this.#options.scheduler.replayLength;
+  /** See `SnapshotScheduler.requireCoverage`. */
+  requireCoverage(index: number): void {
+    this.#options.scheduler.requireCoverage(index);
   }
 
-  /** See `SnapshotScheduler.requireCoverage`. */
   get hasRequiredCoverage(): boolean {
     return this.#options.scheduler.hasRequiredCoverage;
   }
@@ -102,6 +101,19 @@ export class NodeSnapshots {
   #whenReadable(): Promise<void> | undefined {
     const { applyLoop } = this.#options;
     return applyLoop.whenRestored() ?? applyLoop.whenBetweenEntries();
+  }
+
+  /** Whether a restart would run a call again. */
+  get hasUnsavedCalls(): boolean {
+    const { group, log } = this.#options;
+    return group.replica.digest.lastCallIndex > (log.snapshot()?.index ?? 0);
+  }
+
+  /** Applies no further entries, and saves the state. Only for a node that is about to stop. */
+  async takeLast(): Promise<void> {
+    this.#options.applyLoop.finish();
+    do await this.renew();
+    while (this.hasUnsavedCalls);
   }
 
   /** Takes a snapshot with all entries applied so far. @returns Its index; 0 if there are none. */

@@ -13,6 +13,7 @@ import { createClosedError, createNotLeaderError, toProposalError } from '../com
 import type { LogClock } from '../common/log-clock.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
+import type { Verification } from '../verification/verification.js';
 import type { Leadership } from './leadership.js';
 import type { PendingProposals } from './pending-proposals.js';
 
@@ -26,6 +27,7 @@ interface ProposerOptions {
   readonly proposals: PendingProposals;
   readonly leadership: Pick<Leadership, 'transfer'>;
   readonly logClock: LogClock;
+  readonly verification: Pick<Verification, 'findRefusal' | 'firstRun'>;
   readonly logger: Logger;
   readonly turnSoon: () => void;
   readonly isStopped: () => boolean;
@@ -64,7 +66,7 @@ export class Proposer {
           quotas: this.#addRoom(caller.account.quotas),
         }
       : caller?.principal;
-    const { logClock, node, ports } = this.#options;
+    const { logClock, node, ports, verification } = this.#options;
     const { appliedIndex } = node.replica;
     const data = encodeTimestampedProposal(
       logClock.now(),
@@ -73,6 +75,7 @@ export class Proposer {
       ports.random,
       appliedIndex,
       node.defersWork,
+      verification.firstRun,
     );
     caller?.account?.countLogged(FRAME_BYTES + data.length, cause);
     return this.proposeData(data);
@@ -92,8 +95,9 @@ export class Proposer {
 
   /** Appends an entry as it is. */
   proposeData(data: Uint8Array): Promise<Applied> {
-    const { isStopped, proposals, turnSoon } = this.#options;
-    if (isStopped()) return Promise.reject(createClosedError());
+    const { isStopped, proposals, turnSoon, verification } = this.#options;
+    const refusal = isStopped() ? createClosedError() : verification.findRefusal();
+    if (refusal) return Promise.reject(refusal);
     const applied = proposals.add(data);
     turnSoon();
     return applied;

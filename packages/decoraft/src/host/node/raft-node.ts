@@ -21,6 +21,8 @@ import type { AddressedMessage } from '../peers/raft-messages.js';
 import { DivergenceChecker } from '../snapshots/divergence.js';
 import { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import { SnapshotScheduler } from '../snapshots/snapshots.js';
+import { StateFetcher } from '../verification/state-fetcher.js';
+import { Verification } from '../verification/verification.js';
 import { ApplyLoop } from './apply-loop.js';
 import { EffectHandler } from './effects.js';
 import { EventDelivery } from './event-delivery.js';
@@ -42,7 +44,7 @@ export class RaftNode implements NodeView {
   readonly replica: Replica;
   readonly members: MemberDirectory;
   readonly driver: Pick<NodeDriver, 'fail' | 'start' | 'step' | 'stop'>;
-  readonly leadership: Omit<Leadership, 'stop' | 'update'>;
+  readonly leadership: Omit<Leadership, 'refresh' | 'stop' | 'update'>;
   readonly proposer: Pick<Proposer, 'flush' | 'proposeOwn' | 'proposeStamped' | 'userRoom'>;
   readonly reads: Pick<LinearizableReads, 'linearize'>;
   readonly events: EventDelivery;
@@ -51,6 +53,8 @@ export class RaftNode implements NodeView {
   readonly locator: MemberLocator;
   readonly logClock: LogClock;
   readonly containment: Containment;
+  readonly verification: Verification;
+  readonly fetcher: Pick<StateFetcher, 'isRestoring' | 'progress'>;
   readonly health: NodeHealth;
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
@@ -87,12 +91,38 @@ export class RaftNode implements NodeView {
       input: (act: () => void): void => loop.input(act),
       isStopped: (): boolean => driver.isStopped,
       fail: (error: unknown): void => driver.fail(error),
+      hasDiverged: (): boolean => verification.hasDiverged,
+      assertUsable: (): void => verification.assertUsable(),
       proposeOwn: (proposal: Proposal) => this.proposer.proposeOwn(proposal),
       addSender: <Sent extends Message>(message: Sent) => this.#addSender(message),
       yieldToEventLoop: () => new Promise<void>((resolve) => ports.soon(resolve)),
     };
-    const { fail, isStopped, turnSoon } = common;
+    const { fail, hasDiverged, isStopped, turnSoon } = common;
     const { connections, quiescence: coordinator } = shared;
+
+    // The supervision of calls.
+    const containment = new Containment({
+      ...common,
+      sandbox: options.sandbox,
+      requestPromise: (member, request) => this.#requestPromise(member, request),
+      resume: (): void => applyLoop.resumeSoon(),
+    });
+    this.containment = containment;
+    group.replica.calls.supervisor = containment;
+    const verification: Verification = new Verification({
+      ...common,
+      containment,
+      onDiverged: options.onDiverged,
+      onSwitchSkipped: () => fetcher.endPause(),
+      onChange() {
+        const refusal = verification.findRefusal();
+        if (refusal) reads.rejectAll(refusal);
+        leadership.refresh();
+        loop.input(() => raft.wake());
+        applyLoop.resumeSoon();
+      },
+    });
+    this.verification = verification;
 
     // Commands, reads and messages.
     const leadership = (this.leadership = new Leadership(options, {
@@ -100,12 +130,11 @@ export class RaftNode implements NodeView {
       turnSoon,
       isStopped,
       isSick: (id): boolean => health.getCondition(id) === 'sick',
-      resigned() {
-        proposals.abandon();
-        transfers.cancelAll();
-      },
+      hasDiverged,
+      elected: (term) => containment.becameLeader(term),
+      resigned: () => transfers.cancelAll(),
       changed(state, previous) {
-        if (state.role === 'leader') containment.becameLeader(state.term);
+        if (previous.role === 'leader' && state.role !== 'leader') proposals.abandon();
         reads.abandon();
         events.setLeading(state.role === 'leader');
         options.onState(state, previous);
@@ -115,21 +144,13 @@ export class RaftNode implements NodeView {
     const proposals = new PendingProposals(common);
     const reads = (this.reads = new LinearizableReads({ ...common, ...getReadsOptions(options) }));
     const nextApplied = (): Promise<void> => reads.waitApplied(group.replica.appliedIndex + 1);
-    const proposer = new Proposer({ ...common, proposals, leadership, logClock, nextApplied });
+    const proposer = new Proposer({ ...common, proposals, leadership, logClock, nextApplied, verification });
     this.proposer = proposer;
     const peers = new PeerMessenger({ ...common, channels, connections });
     const events = new EventDelivery(group.replica, ports.soon, new ThrottledLogger(logger, clock));
     this.events = events;
 
     // The replicated state.
-    const containment = new Containment({
-      ...common,
-      sandbox: options.sandbox,
-      requestPromise: (member, request) => this.#requestPromise(member, request),
-      resume: (): void => applyLoop.resumeSoon(),
-    });
-    this.containment = containment;
-    group.replica.calls.supervisor = containment;
     const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
     const checker = new DivergenceChecker(background);
     const receiver = new SnapshotReceiver({ ...common, step: (message): void => driver.step(message) });
@@ -145,15 +166,17 @@ export class RaftNode implements NodeView {
       checker,
       transfers,
       whenBetweenEntries: () => applyLoop.whenBetweenEntries(),
+      confirm: (index) => verification.confirm(index),
       onFatal: fail,
     });
-    const effects = new EffectHandler(options, { node: this, checker, snapshots: scheduler, fail });
+    const effects = new EffectHandler(options, { node: this, checker, snapshots: scheduler, verification });
     const applyLoop = new ApplyLoop({
       ...common,
       proposals,
       reads,
       events,
       containment,
+      verification,
       soon: ports.soon,
       hasLeader: () => this.state.leader !== NO_NODE,
       listener: {
@@ -198,8 +221,16 @@ export class RaftNode implements NodeView {
       fail,
     });
     const timeAdvancer = new LogTimeAdvancer({ ...common, logClock });
+    const fetcher = new StateFetcher({
+      ...common,
+      verification,
+      receiver,
+      hasServingLeader: () => health.hasServingLeader,
+      restore: (snapshot) => applyLoop.replaceState(snapshot),
+    });
+    this.fetcher = fetcher;
     const parts = { ...driven, node: this, loop, leadership, scheduler, checker, timeAdvancer, containment };
-    const driver = (this.driver = new NodeDriver(options, { ...parts, health }));
+    const driver = (this.driver = new NodeDriver(options, { ...parts, health, verification, fetcher }));
 
     // Members.
     this.membership = new MembershipChanger({
@@ -230,6 +261,10 @@ export class RaftNode implements NodeView {
 
   get isLeader(): boolean {
     return this.leadership.state.role === 'leader';
+  }
+
+  get isElected(): boolean {
+    return this.leadership.isElected;
   }
 
   /** Whether this leader holds back due work, because it expects a switch to newer code: see `SwitchWait`. */
@@ -267,6 +302,7 @@ export class RaftNode implements NodeView {
       senderAddress,
       clocks: this.logClock.read(),
       settled: this.containment.announcement,
+      firstRun: this.verification.firstRun,
       health: this.health.report,
       message,
     };

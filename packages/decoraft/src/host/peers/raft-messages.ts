@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
+import { type FirstRun, readFirstRun, writeFirstRun } from '../../protocol/index.js';
 import type {
   Entry,
   EntryKind,
@@ -198,6 +199,7 @@ const KIND_OF_CODE: ReadonlyMap<number, Message['kind']> = new Map(
 /** The flags for the optional parts at the end of a message. */
 const HAS_CLOCKS = 1;
 const HAS_HEALTH = 2;
+const HAS_FIRST_RUN = 4;
 
 const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
 
@@ -224,6 +226,8 @@ export interface AddressedMessage {
   readonly clocks?: ClockReading;
   /** See `Containment.announcement`. Only sent together with {@link clocks}. */
   readonly settled?: number;
+  /** The leader's digest at {@link settled}. Only sent when the semantics have digests, so all members can read it. */
+  readonly firstRun?: FirstRun | undefined;
   readonly health?: HealthReport;
   readonly message: Message;
 }
@@ -235,15 +239,16 @@ export type AddSender = <Sent extends Message>(
 
 /** @param writer Must be empty. */
 export function encodeMessage(
-  { clocks, cluster, disk, health, message, senderAddress, settled = 0 }: AddressedMessage,
+  { clocks, cluster, disk, firstRun, health, message, senderAddress, settled = 0 }: AddressedMessage,
   writer = new ByteWriter(160 + (message.kind === 'append-request' ? entriesSize(message.entries) : 0)),
 ): Uint8Array {
   writer.u8(RAFT_MESSAGE_VERSION).u32(cluster).u32(disk).text(senderAddress);
   writer.u8(KIND[message.kind]).text(message.from).text(message.to).u53(message.term);
   writeBody(writer, message);
-  writer.u8((clocks ? HAS_CLOCKS : 0) | (health ? HAS_HEALTH : 0));
+  writer.u8((clocks ? HAS_CLOCKS : 0) | (health ? HAS_HEALTH : 0) | (firstRun ? HAS_FIRST_RUN : 0));
   if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term).u53(settled);
   if (health) writer.u8(Number(health.isSick)).u53(Math.round(health.diskDelayMs));
+  if (firstRun) writeFirstRun(writer, firstRun);
   return finishWithChecksum(writer);
 }
 
@@ -267,9 +272,10 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   const clocks = flags & HAS_CLOCKS ? readClocks(reader) : undefined;
   const settled = clocks ? reader.u53() : 0;
   const health = flags & HAS_HEALTH ? { isSick: reader.u8() === 1, diskDelayMs: reader.u53() } : undefined;
+  const firstRun = flags & HAS_FIRST_RUN ? readFirstRun(reader) : undefined;
   reader.end();
   const addressed = clocks
-    ? { cluster, disk, senderAddress, clocks, settled, message }
+    ? { cluster, disk, senderAddress, clocks, settled, firstRun, message }
     : { cluster, disk, senderAddress, message };
   return health ? Object.assign(addressed, { health }) : addressed;
 }

@@ -82,7 +82,7 @@ export class CommandService implements Duty {
   /** Handles a proposal from a client, on any node. */
   propose(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
-    return node.isLeader ? this.proposeHere(payload, call) : this.#forward(node, payload, call);
+    return node.isElected ? this.proposeHere(payload, call) : this.#forward(node, payload, call);
   }
 
   /** Validates and appends a proposal. Does not retain the payload while a valid proposal is pending. */

@@ -93,6 +93,7 @@ export class GroupRelay {
         GROUP_METHOD.listMessages,
         GROUP_METHOD.resolveMessages,
         GROUP_METHOD.decideCall,
+        GROUP_METHOD.acceptState,
       ].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];

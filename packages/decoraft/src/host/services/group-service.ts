@@ -28,6 +28,7 @@ import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import { createAdmissionControllers } from './admission-controller.js';
 import { listCommandChecks } from './command-checks.js';
 import { CommandService } from './command-service.js';
+import { createDivergenceDuty, listDivergenceMethods } from './divergence-service.js';
 import { EventService } from './event-service.js';
 import { createDecisionDuty, listFaultMethods } from './fault-service.js';
 import { groupWaits } from './group-waits.js';
@@ -117,6 +118,7 @@ export class GroupService implements Service {
       space,
       new UserWork(ports.clock, options.getAccount),
       createDecisionDuty(host.group),
+      createDivergenceDuty(host.group),
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       this.switchWait,
       upgrades,
@@ -129,6 +131,7 @@ export class GroupService implements Service {
     this.methods = addReadDetour(host, service, [
       ...this.messages.methods,
       ...listFaultMethods(host),
+      ...listDivergenceMethods(host),
       {
         kind: 'unary',
         name: GROUP_METHOD.propose,

@@ -215,6 +215,7 @@ class LiveStream {
       const updates = await this.#budget.run<readonly LiveUpdate[] | void>((untilMs) => {
         if (this.#error) throw this.#error;
         const node = getStartedNode(this.#host);
+        node.verification.assertUsable();
         const ready = node.snapshots.whenRestored() ?? this.#account?.whenReady();
         return ready ?? measure(this.context, () => this.#runOutdated(node, untilMs));
       });
@@ -314,7 +315,7 @@ export class LiveQueryService implements Duty {
     // Only once for each loss of the leader: the clients may return if they find no better node.
     const hasLostLeader = mayBeCutOff && !this.#mayBeCutOff;
     this.#mayBeCutOff = mayBeCutOff;
-    if (this.#streams.size > 0 && (hasLostLeader || node.health.isLagging))
+    if (this.#streams.size > 0 && (hasLostLeader || node.health.isLagging || node.verification.hasDiverged))
       this.#endAll(
         createRefusal('Behind', `node ${node.id} may lack the latest entries; retry on another node`),
       );

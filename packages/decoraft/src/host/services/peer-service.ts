@@ -134,6 +134,7 @@ export class PeerService {
     const node = getStartedNode(this.#host);
     const { index, member } = decodeSnapshotRequest(payload);
     checkSender(node, member, call);
+    node.verification.assertUsable();
     return node.snapshots.offer(member.id, index);
   }
 

@@ -73,6 +73,7 @@ export class QueryService {
   }
 
   #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
+    node.verification.assertUsable();
     const checkAccess = createNewCallCheck(call, this.#host.group);
     const { cluster, leaderAddress, replica, state } = node;
     const replies: Reply[] = [];
@@ -109,6 +110,7 @@ export class QueryService {
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
   waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
     assertSameCluster(node, request);
+    node.verification.assertUsable();
     // Until its first snapshot, a new replica of a part looks like a whole group without entities.
     if (!node.replica.split.isChild && isChildGroup(this.#host.group))
       throw createRefusal(

@@ -31,7 +31,7 @@ export class RaftMessageService {
     const node = this.#host.servingNode;
     const addressed = this.#decode(payload, call);
     if (!node || !addressed || !this.#accepts(node, addressed)) return;
-    const { clocks, disk, message, senderAddress, settled } = addressed;
+    const { clocks, disk, firstRun, message, senderAddress, settled } = addressed;
     node.members.recordAddress(message.from, senderAddress);
     this.#host.ports.channels.watch?.noteMessage(node.members.findAddress(message.from) ?? senderAddress);
     node.membership.recordDisk(message.from, disk);
@@ -39,7 +39,9 @@ export class RaftMessageService {
     node.health.receive(addressed);
     node.driver.step(message);
     // A deposed leader may have applied a call that an operator has skipped since.
-    if (settled && message.term >= node.state.term) node.containment.receiveAnnouncement(settled);
+    if (!settled || message.term < node.state.term) return;
+    if (firstRun) node.verification.expect(settled, firstRun);
+    node.containment.receiveAnnouncement(settled);
   }
 
   /** @param header The message without its entries: checked before this node spends memory on the parts. */

@@ -23,7 +23,8 @@ export function addReadDetour(
     const detour = relay.addTo(own, isCurrent);
     if (own.name !== query || own.kind !== 'unary' || detour.kind !== 'unary') return detour;
     const handle = (payload: Uint8Array, call: CallContext) => {
-      const staysHere = isCurrent() || decodeQuery(payload).consistency === 'local';
+      const hasState = host.servingNode?.verification.hasDiverged !== true;
+      const staysHere = isCurrent() || (hasState && decodeQuery(payload).consistency === 'local');
       return (staysHere ? own : detour).handle(payload, call);
     };
     return { ...own, handle };

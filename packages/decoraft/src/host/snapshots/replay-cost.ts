@@ -63,12 +63,6 @@ export class ReplayCost {
     return this.#commandsPerEntry;
   }
 
-  /** The number of commands and other entries that a restart would replay now. */
-  get replayLength(): number {
-    const { group, log } = this.#options;
-    return group.appliedIndex - getSnapshotIndex(log) + this.#batchedCommands + this.#coveredCommands;
-  }
-
   /** The size of the state without its rows, if every byte of the log since the last snapshot has added to it. */
   get maxStateBytes(): number {
     const { group, log } = this.#options;

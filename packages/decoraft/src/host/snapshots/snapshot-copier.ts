@@ -8,19 +8,11 @@ import { GROUP_METHOD, toMemberId } from '../../protocol/index.js';
 import { type LogStore, NO_NODE, type SnapshotMetadata, toIndex } from '../../raft/index.js';
 import { getClusterFingerprint } from '../common/members.js';
 import type { HostPorts } from '../common/ports.js';
-import { callPeer } from '../peers/call-peer.js';
 import type { ConfiguredPeers, Discovery } from '../peers/discovery.js';
-import { downloadSnapshot } from './snapshot-download.js';
-import {
-  decodeSnapshotOffer,
-  encodeSnapshotRequest,
-  type MemberIdentity,
-  type SnapshotOffer,
-} from './snapshot-messages.js';
+import { downloadSnapshot, requestOffer } from './snapshot-download.js';
+import type { MemberIdentity, SnapshotOffer } from './snapshot-messages.js';
 
 const RETRY_MS = 500;
-/** The member may have to take a snapshot first. It continues with that after a timeout. */
-const OFFER_TIMEOUT_MS = 10_000;
 
 export interface SnapshotCopierOptions {
   readonly log: LogStore & {
@@ -118,13 +110,8 @@ export class SnapshotCopier {
   async #requestOffer(address: string, minIndex: number): Promise<SnapshotOffer> {
     const { log, ports, service, signal } = this.#options;
     const { commit } = log.hardState();
-    const payload = encodeSnapshotRequest({
-      member: this.member,
-      index: Math.max(commit, minIndex),
-      offset: 0,
-    });
-    const call = { address, service, method: GROUP_METHOD.offerSnapshot, payload, signal };
-    const offer = decodeSnapshotOffer(await callPeer(ports, { ...call, timeoutMs: OFFER_TIMEOUT_MS }));
+    const call = { address, service, method: GROUP_METHOD.offerSnapshot, signal };
+    const offer = await requestOffer(ports, call, { member: this.member, index: Math.max(commit, minIndex) });
     const { index, term } = offer.header.message.snapshot;
     if (index < minIndex) throw new DecoraftError('Unavailable', `it has not applied entry ${minIndex} yet`);
     if (index > commit || log.term(index) === term) return offer;

@@ -1,13 +1,22 @@
-import { ByteWriter, DecoraftError, getErrorMessage } from '../../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessage, hasCode } from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
 import { getContentBytes, type LogStore } from '../../raft/index.js';
 import { methodId } from '../../rpc/index.js';
-import type { Channels } from '../common/ports.js';
-import { encodeSnapshotRequest, type MemberIdentity, type SnapshotOffer } from './snapshot-messages.js';
+import type { Channels, HostPorts } from '../common/ports.js';
+import { callPeer } from '../peers/call-peer.js';
+import {
+  decodeSnapshotOffer,
+  encodeSnapshotRequest,
+  type MemberIdentity,
+  type SnapshotOffer,
+  type SnapshotRequest,
+} from './snapshot-messages.js';
 
 const READ = methodId(GROUP_METHOD.readSnapshot);
 /** Each write wakes a thread. */
 const WRITE_BYTES = 2 ** 19;
+/** The member may have to take a snapshot first. It continues with that after a timeout. */
+const OFFER_TIMEOUT_MS = 10_000;
 
 interface DownloadOptions {
   readonly log: LogStore;
@@ -19,6 +28,26 @@ interface DownloadOptions {
   readonly address: string;
   /** Must abort before the next download to this log begins. No write starts afterwards. */
   readonly signal: AbortSignal;
+}
+
+/**
+ * Makes another member keep a snapshot open for this node.
+ *
+ * @throws DecoraftError Like `callPeer`, but the member's `DiskFailed` becomes `Unavailable`: it must not stop this node.
+ */
+export async function requestOffer(
+  ports: HostPorts,
+  call: Pick<DownloadOptions, 'address' | 'service' | 'signal'> & { readonly method: string },
+  request: Omit<SnapshotRequest, 'offset'>,
+): Promise<SnapshotOffer> {
+  const payload = encodeSnapshotRequest({ ...request, offset: 0 });
+  try {
+    return decodeSnapshotOffer(await callPeer(ports, { ...call, payload, timeoutMs: OFFER_TIMEOUT_MS }));
+  } catch (cause) {
+    throw hasCode(cause, 'DiskFailed')
+      ? new DecoraftError('Unavailable', getErrorMessage(cause), { cause })
+      : cause;
+  }
 }
 
 /**

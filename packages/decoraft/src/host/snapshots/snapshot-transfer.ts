@@ -217,10 +217,22 @@ export class SnapshotReceiver {
    * @throws DecoraftError `NotLeader` for an offer from an earlier term; also like `downloadSnapshot`.
    */
   async receive(offer: SnapshotOffer, cancelled: AbortSignal): Promise<void> {
-    const { log, node, ports, service, step } = this.#options;
     const { message } = offer.header;
     this.#checkTerm(message);
-    const address = getAddress(node, message.from);
+    await this.download(offer, cancelled);
+    this.#checkTerm(message);
+    this.#received.add(describePosition(message.snapshot));
+    this.#options.step(message);
+  }
+
+  get isDownloading(): boolean {
+    return this.#cancelling !== undefined;
+  }
+
+  /** Like {@link receive}, but leaves the installation to the caller. */
+  async download(offer: SnapshotOffer, cancelled: AbortSignal): Promise<void> {
+    const { log, node, ports, service } = this.#options;
+    const address = getAddress(node, offer.header.message.from);
     this.cancel();
     const cancelling = (this.#cancelling = new AbortController());
     const options = {
@@ -231,10 +243,11 @@ export class SnapshotReceiver {
       service,
       signal: cancelling.signal,
     };
-    await downloadSnapshot(offer, options).finally(onAbort(cancelled, () => cancelling.abort()));
-    this.#checkTerm(message);
-    this.#received.add(describePosition(message.snapshot));
-    step(message);
+    try {
+      await downloadSnapshot(offer, options).finally(onAbort(cancelled, () => cancelling.abort()));
+    } finally {
+      if (this.#cancelling === cancelling) this.#cancelling = undefined;
+    }
   }
 
   /** Must be called when this node stops. */

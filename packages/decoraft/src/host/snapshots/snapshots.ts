@@ -33,6 +33,8 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
   /** See `ApplyLoop.whenBetweenEntries`. */
   readonly whenBetweenEntries: () => Promise<void> | undefined;
+  /** See `Verification.confirm`. */
+  readonly confirm: (index: number) => Promise<void>;
   /** Called after a disk error. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -78,7 +80,7 @@ export class SnapshotScheduler {
 
   /** Requires a snapshot at or after this entry, so that no restart replays the entries before it. */
   requireCoverage(index: number): void {
-    this.#requiredIndex = index;
+    this.#requiredIndex = Math.max(this.#requiredIndex, index);
   }
 
   get hasRequiredCoverage(): boolean {
@@ -202,11 +204,6 @@ export class SnapshotScheduler {
     return this.#taking !== undefined && !this.#turn.isWaiting;
   }
 
-  /** See `ReplayCost.replayLength`. */
-  get replayLength(): number {
-    return this.#cost.replayLength;
-  }
-
   /** See `ReplayCost.maxStateBytes`. */
   get maxBytes(): number {
     return this.#cost.maxStateBytes;
@@ -226,7 +223,7 @@ export class SnapshotScheduler {
     const newest = log.snapshot();
     const index = newest?.index ?? 0;
     if (this.#backoff.isActive || group.appliedIndex <= index) return false;
-    if (index < this.#requiredIndex) return true;
+    if (index < this.#requiredIndex && this.#requiredIndex <= group.appliedIndex) return true;
     // After a restore from a backup, the snapshot holds the rows as bytes, which each restart would import again.
     if (group.encodedRowBytes > 0 && rows.isOnDisk) return true;
     if (this.#coverage.lacksMember(newest)) return true;
@@ -267,6 +264,8 @@ export class SnapshotScheduler {
       if (turn) await turn;
       if (metadata.index > getSnapshotIndex(log) || view === this.#renewedView) {
         const rows = await view.rows.checkpoint(yieldToEventLoop);
+        // A restore closes the view, and no comparison follows then.
+        await Promise.race([this.#options.confirm(metadata.index), view.closed]);
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }
       this.#cost.snapshotEnded('saved');

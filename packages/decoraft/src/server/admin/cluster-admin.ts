@@ -292,6 +292,18 @@ export class ClusterAdmin {
     return this.#change(GROUP_METHOD.decideCall, encodeValue({ action, index } satisfies CallDecision));
   }
 
+  /**
+   * Lets a group continue although none of its members has the acknowledged state. The state of the elected node
+   * becomes the right one, and the other members copy it. **Calls that clients have seen succeed may then have another
+   * result, or none.** An election can still discard the decision, so check that the group has a leader afterwards.
+   *
+   * @param index The `divergence.index` that {@link survey} reports for the elected node.
+   * @throws DecoraftError `NotFound` unless that node has diverged at this entry.
+   */
+  acceptState(index: number): Promise<void> {
+    return this.#change(GROUP_METHOD.acceptState, encodeValue(index));
+  }
+
   async #readFaults(member: GroupMember, nodes: readonly NodeReport[]): Promise<FaultList | undefined> {
     const surveyed = nodes.find(({ info }) => info?.id === member.id);
     if (!surveyed) return undefined;

@@ -303,7 +303,7 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       clusterId: members.clusterId,
       appliedIndex: node.containment.completeIndex,
       appliedTimeMs: replica.time,
-      retiredIndex: replica.upgrades.history.retiredIndex,
+      retiredIndex: Math.max(replica.upgrades.history.retiredIndex, node.verification.unrepeatableIndex),
       disks: listDisks(node),
     }),
     getMainDisks() {

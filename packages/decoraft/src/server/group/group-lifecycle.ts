@@ -195,8 +195,8 @@ export class GroupLifecycle implements GroupHost {
     const node = this.#node;
     this.#state = this.#hasStopped ? { ...this.#state, phase: 'closed' } : { phase: 'closing' };
     if (node && handOver) {
-      await prepareStop({ node, server, ports, hasStopped: () => this.#hasStopped });
-      await duties.finish('flush');
+      const flush = (): Promise<void> => duties.finish('flush');
+      await prepareStop({ node, server, ports, flush, hasStopped: () => this.#hasStopped });
     }
     this.#stop();
     await duties.finish('close');

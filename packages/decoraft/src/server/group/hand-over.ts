@@ -1,8 +1,8 @@
-import { createDeferred, getErrorMessage } from '../../base/index.js';
+import { getErrorMessage, withTimeout } from '../../base/index.js';
 import { type HostPorts, listMembers, type RaftNode } from '../../host/index.js';
 
-/** Fewer commands are replayed faster than a large state is written. */
-const MIN_CLOSING_SNAPSHOT_COMMANDS = 1_000;
+/** Without a majority, no entry commits. */
+const DIGEST_TIMEOUT_MS = 500;
 /** Below the 10 s after which Docker kills a process that it stops. */
 const CLOSING_SNAPSHOT_TIMEOUT_MS = 5_000;
 
@@ -16,39 +16,46 @@ interface ClosingNode {
   readonly ports: HostPorts;
   /** Whether an error or a removal has stopped the node in the meantime. */
   readonly hasStopped: () => boolean;
+  /** Finishes the work that needs the node to apply entries. */
+  readonly flush: () => Promise<void>;
 }
 
 /**
- * Transfers leadership, then takes a snapshot that shortens the next start. The node still votes and
- * forwards.
+ * Transfers leadership, then takes a snapshot. So the next start, which may have another version of Node.js, runs no
+ * call again. The node still votes and forwards.
  */
-export async function prepareStop({ hasStopped, node, ports, server }: ClosingNode): Promise<void> {
-  const transfer = transferLeadership(node, ports);
+export async function prepareStop({ flush, hasStopped, node, ports, server }: ClosingNode): Promise<void> {
+  const transfer = logDigest(node, ports).then(() => transferLeadership(node, ports));
   closingTransfers.set(server, closingTransfers.get(server)?.then(() => transfer) ?? transfer);
   await transfer;
-  if (hasStopped() || node.snapshots.replayLength < MIN_CLOSING_SNAPSHOT_COMMANDS) return;
-  // After a failed transfer, the others elect a leader only when this one has stopped.
-  if (node.isLeader && node.voters.length > 1) return;
+  await flush();
+  if (hasStopped() || node.verification.hasDiverged || !node.snapshots.hasUnsavedCalls) return;
+  const hasKeptLeadership = node.isLeader;
   // Encoding a state would delay the transfers of other groups.
   await closingTransfers.get(server);
   await takeClosingSnapshot(node, ports);
   // The node may have been elected in the meantime.
-  await transferLeadership(node, ports);
+  if (!hasKeptLeadership) await transferLeadership(node, ports);
 }
 
-/** Best effort: the log contains everything. */
+/** Best effort: otherwise a restore cannot verify the last calls. */
+async function logDigest(node: RaftNode, { clock }: HostPorts): Promise<void> {
+  const logging = node.verification.logDigest();
+  if (logging) await withTimeout(clock, DIGEST_TIMEOUT_MS, logging, () => new Error()).catch(() => undefined);
+}
+
+/** Best effort: the log contains everything, and its digests verify the replay. */
 async function takeClosingSnapshot(node: RaftNode, { clock, logger }: HostPorts): Promise<void> {
-  const timeout = createDeferred<never>();
-  const timer = clock.after(CLOSING_SNAPSHOT_TIMEOUT_MS, () =>
-    timeout.reject(new Error(`timed out after ${CLOSING_SNAPSHOT_TIMEOUT_MS} ms`)),
-  );
   try {
-    await Promise.race([node.snapshots.take(), timeout.promise]);
+    await withTimeout(
+      clock,
+      CLOSING_SNAPSHOT_TIMEOUT_MS,
+      node.snapshots.takeLast(),
+      () => new Error(`timed out after ${CLOSING_SNAPSHOT_TIMEOUT_MS} ms`),
+    );
   } catch (thrown) {
     const reason = getErrorMessage(thrown);
     logger.log('warn', 'closed without a snapshot; the next start replays the log', { reason });
-  } finally {
-    timer.cancel();
   }
 }
 

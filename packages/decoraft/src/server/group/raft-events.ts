@@ -1,7 +1,7 @@
 import type { DecoraftError } from '../../base/index.js';
 import { EventEmitter } from '../../base/index.js';
 import type { ClockJump, NodeState } from '../../host/index.js';
-import type { GroupMember } from '../../protocol/index.js';
+import type { CallsDiffered, GroupMember } from '../../protocol/index.js';
 import type {
   DivergenceFound,
   MachineUpgraded,
@@ -25,10 +25,13 @@ export interface RaftEvents {
   /** Members have joined, left, or gained or lost their vote. `members` is the current list. */
   membersChanged: (change: { readonly members: readonly GroupMember[] }) => void;
   /**
-   * Servers that have applied the same log have different states. Emitted on all of them. `found.minority`
-   * names those that differ from the majority, if there is one.
+   * The same log has given different states.
+   *
+   * - `calls-differed`: a call had another effect on this node than in its first run. Emitted only here.
+   * - `diverged`: the periodic comparison of whole states has found a difference. Emitted on all nodes.
+   *   `found.minority` names those that differ from the majority, if there is one.
    */
-  diverged: (found: DivergenceFound) => void;
+  diverged: (found: CallsDiffered | DivergenceFound) => void;
   /**
    * A command had another result when it was repeated on a copy of the state, so replicas will diverge. Only
    * checked in development (`NODE_ENV` is not `production`). The result of the first run counts. Emitted once
@@ -48,7 +51,7 @@ export interface RaftEvents {
    */
   removed: (reason: DecoraftError) => void;
   /**
-   * The node has stopped after a fatal error: a failed disk, a damaged log, a diverged state, or a machine
+   * The node has stopped after a fatal error: a failed disk, a damaged log, or a machine
    * version that this build does not support.
    */
   failed: (error: unknown) => void;

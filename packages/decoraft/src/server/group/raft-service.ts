@@ -450,13 +450,12 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /**
-   * Stops the group on this node and releases its disk. A leader first transfers leadership. After 1,000
-   * entries or more without a snapshot, the node then takes one, for at most 5 s. Other services of the
-   * server continue.
+   * Stops the group on this node and releases its disk. A leader first transfers leadership. The node then takes
+   * a snapshot, for at most 5 s, so that its next start runs no call again. Other services of the server continue.
    */
   async close(
     options: {
-      /** False skips the transfer of leadership and the last snapshot: for stopping all members at once. */
+      /** False skips the transfer of leadership and the last snapshot, so the next start replays the log. */
       readonly handOver?: boolean;
     } = {},
   ): Promise<void> {

@@ -172,7 +172,7 @@ function findLocalProblem(group: GroupStatus): string | undefined {
   if (isClosed(group.phase)) return 'shutting down';
   const health = group.node?.health;
   const isStalled = group.isDiskFull || (health?.isSick && health.isLagging);
-  if (!group.node?.state.leader || isStalled)
+  if (!group.node?.state.leader || isStalled || group.node.verification.hasDiverged)
     return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
   // If the disks of a majority hang, no node is sicker than the others, and reads still succeed.
   const { stalledMs } = group.node.health;
@@ -192,6 +192,7 @@ const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !=
 /** The alerts need the series of a group with a problem. */
 const isUneventful = (raft: RaftService): boolean =>
   isIdle(raft) &&
+  !raft.groupStatus.meters.hasDiverged &&
   findLeaderProblems(raft.groupStatus).length === 0 &&
   raft.groupStatus.faultyMethods.length === 0;
 

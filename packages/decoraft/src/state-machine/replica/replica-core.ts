@@ -31,6 +31,7 @@ import { MachineDecoder } from '../state/machine-decoder.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
+import { CallDigest } from './calls/call-digest.js';
 import { LiveResults, type WatchedResult } from './calls/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
 import { type CommandListeners, CommandRunner } from './calls/run-command.js';
@@ -113,7 +114,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly options: Options;
   readonly features = new Features();
   readonly #reloader: Reloader = new Reloader(this);
-  readonly calls = new UserCalls(this.#reloader);
+  readonly digest: CallDigest = new CallDigest(this);
+  readonly calls: UserCalls = new UserCalls(this.#reloader, this.digest);
 
   // The replicated state.
   readonly tickets: SessionTickets = new SessionTickets(this);
@@ -136,6 +138,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.section,
     this.calls.section,
     this.tickets.section,
+    this.digest.section,
   ];
 
   // The code that reads and changes it.
@@ -364,7 +367,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Like {@link view}, for the last step of an entry: shows that entry as applied. */
   viewAtEndOfEntry(): ReplicaView {
-    this.#applied = this.visibleIndex;
+    this.#endEntry(this.visibleIndex);
     return this.view();
   }
 
@@ -603,8 +606,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const hasEnded = this.#applied >= entry.index;
     if (wasReady && !hasEnded && !this.#defersWork && this.messages.nextDueMs <= this.#time)
       yield* this.messages.runPending(limit);
-    this.#applied = entry.index;
+    this.#endEntry(entry.index);
     return this.effects.attachTo(applied);
+  }
+
+  #endEntry(index: number): void {
+    this.#applied = index;
+    this.digest.endEntry(index);
   }
 
   /** Does the work that is due before the entry's proposal. */

@@ -16,6 +16,7 @@ import {
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
+import type { Digest } from '../state/digest.js';
 import type { CommandPosition, CommandRun } from './calls/running-command.js';
 import { demand, noteShortage } from './calls/transient-errors.js';
 import { type Address, type Delivery, type NewMessage, weighCall } from './messages/delivery.js';
@@ -137,6 +138,17 @@ export class MachineTimerScheduler implements TimerScheduler {
   /** The messages that the running command has sent. */
   get messages(): readonly NewMessage[] {
     return [...this.#messages];
+  }
+
+  /** Adds the timers, cancellations and messages of the running command to a digest. */
+  addRequestsTo(digest: Digest): void {
+    for (const { args, dueMs, operation } of this.#added)
+      digest.addNumber(dueMs).addWord(operation).addBytes(args);
+    for (const { args, machine, operation } of this.#messages)
+      digest.addWord(machine).addWord(operation).addBytes(args);
+    if (!this.#cancelled) return;
+    // The order has no effect, and may follow a derived field.
+    for (const id of [...this.#cancelled].toSorted((one, other) => one - other)) digest.addNumber(id);
   }
 
   commit(): void {

@@ -16,6 +16,8 @@ export const VERSION_6 = {
 
   commands: {
     createRandom,
+    /** Whether replicas keep a digest of their calls, and entries carry it: see `calls/call-digest.ts`. */
+    hasDigests: false,
   },
 
   /**

@@ -7,4 +7,5 @@ import { VERSION_6 } from './version-6.js';
 export const VERSION_7: typeof VERSION_6 = {
   ...VERSION_6,
   version: 7,
+  commands: { ...VERSION_6.commands, hasDigests: true },
 };

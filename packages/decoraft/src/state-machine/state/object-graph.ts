@@ -1,5 +1,5 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
-import { getBytes, hasDataPrototype, isSecret } from '../../base/index.js';
+import { areEqualBytes, getBytes, hasDataPrototype, isSecret } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { isOrdinaryClass } from './private-fields.js';
 
@@ -7,7 +7,7 @@ export type Properties = Record<PropertyKey, unknown>;
 export type Collection = Map<unknown, unknown> | Set<unknown>;
 
 /** An `instance` keeps all of its state in properties. An `opaque` object may have hidden state. */
-type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'secret' | 'opaque';
+export type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'secret' | 'opaque';
 
 /** Whether `value` has an identity: an object, an array or a function. */
 export function isReference(value: unknown): value is object {
@@ -57,19 +57,30 @@ export function removeProperties(date: object): void {
   for (const key of Object.keys(date)) Reflect.deleteProperty(date, key);
 }
 
-/** Returns a function that restores the current content of a date or of binary data. */
-export function saveContent(value: object): () => void {
+/** The content of a date or of binary data at one moment. */
+interface SavedContent {
+  readonly hasChanged: () => boolean;
+  readonly restore: () => void;
+}
+
+export function saveContent(value: object): SavedContent {
   if (value instanceof Date) {
     const timeMs = value.getTime();
-    return () => {
-      removeProperties(value);
-      value.setTime(timeMs);
+    return {
+      hasChanged: () => !Object.is(value.getTime(), timeMs),
+      restore() {
+        removeProperties(value);
+        value.setTime(timeMs);
+      },
     };
   }
   const bytes = getBytes(value);
   const copy = bytes.slice();
-  return () => {
-    if (bytes.length > 0) bytes.set(copy);
+  return {
+    hasChanged: () => !areEqualBytes(bytes, copy),
+    restore() {
+      if (bytes.length > 0) bytes.set(copy);
+    },
   };
 }
 
@@ -154,7 +165,7 @@ export class Checkpoint {
       if (inheritsData) objects.add(prototype!);
       const kind = object === machine || inheritsData ? 'instance' : getKind(object);
       if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);
-      else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object));
+      else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object).restore);
       else if (kind !== 'secret') {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);

@@ -12,10 +12,11 @@
  * - Each change is recorded before it is made, because a time limit may end the command at any statement.
  * - Anything else aborts the run, see {@link UndoLog.abort}.
  */
-import { MAX_VALUE_ITEMS } from '../../base/index.js';
+import { compareText, MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { hasLibraries } from './evaluations.js';
 import { hasRestarted, noteAbort, noteInterruption } from './interruptions.js';
+import type { Digest } from './digest.js';
 import { Intake, outsideOfState, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
 import {
@@ -28,6 +29,7 @@ import {
   insert,
   isImmutable,
   isReference,
+  type Kind,
   type Properties,
   removeProperties,
   replaceTail,
@@ -35,6 +37,7 @@ import {
   ShallowCopy,
 } from './object-graph.js';
 import { interceptClones, restoreClones } from './structured-clone.js';
+import { digestWrites, type Path, REMOVED, type Write } from './value-digest.js';
 
 /** Reading this key from a proxy returns its handler. */
 const HANDLER = Symbol('decoraft.handler');
@@ -67,6 +70,8 @@ export class UndoLog implements Owner {
   readonly #intake = new Intake(this);
   readonly #undo: (() => void)[] = [];
   readonly #deferred: (() => void)[] = [];
+  readonly #writes: Write[] = [];
+  readonly #fieldWrites: Write[] = [];
 
   constructor(machine: NamedMachine, observer?: AccessObserver) {
     this.observer = observer;
@@ -143,11 +148,31 @@ export class UndoLog implements Owner {
     this.#deferred.push(change);
   }
 
-  /** Converts a value of the state to the value that the command sees. */
-  wrap(value: unknown): unknown {
+  /** Notes a change for {@link addWritesTo}. */
+  noteWrite(path: Path | undefined, key: unknown, value: unknown): void {
+    (path ? this.#writes : this.#fieldWrites).push({ path, key, value });
+  }
+
+  /** Adds the changes of a {@link run} that has succeeded to a digest. */
+  addWritesTo(digest: Digest): void {
+    // The order of the fields depends on whether the instance was restored.
+    this.#fieldWrites.sort((one, other) => compareText(String(one.key), String(other.key)));
+    this.#writes.push(...this.#fieldWrites);
+    digestWrites(digest, this.#writes, (object) => {
+      const visible = this.#visible.get(object);
+      return visible && findHandler(visible);
+    });
+  }
+
+  /**
+   * Converts a value of the state to the value that the command sees.
+   *
+   * @param parent The object that has the value under `key`.
+   */
+  wrap(value: unknown, parent?: Path, key?: unknown): unknown {
     if (!isReference(value)) return value;
     let visible = this.#visible.get(value);
-    if (!visible) this.#visible.set(value, (visible = this.#track(value)));
+    if (!visible) this.#visible.set(value, (visible = this.#track(value, parent, key)));
     return visible;
   }
 
@@ -178,30 +203,45 @@ export class UndoLog implements Owner {
     return holder === instance ? !derived.names.has(key as string) : !outsideOfState.has(holder);
   }
 
-  #track(value: object): object {
+  #track(value: object, parent: Path | undefined, key: unknown): object {
     const kind = getKind(value);
-    if (kind === 'collection') return new CollectionHandler(this, value as Collection).proxy;
-    if (kind === 'plain' && Object.isExtensible(value)) {
-      return (Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value)).proxy;
-    }
-    if (kind === 'instance' && Object.isExtensible(value)) return new InstanceHandler(this, value).proxy;
     if (kind === 'date' || kind === 'binary') {
       this.observer?.expose(value);
-      this.onRollback(saveContent(value));
-      if (kind === 'date') this.onCommit(() => removeProperties(value));
-    } else if (value === this.#fields) this.observer?.read(value, ALL_KEYS);
-    else if (kind !== 'secret' && !isImmutable(value) && !isEvent(value)) {
-      const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
-      return (isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value))
-        .proxy;
+      const content = saveContent(value);
+      this.onRollback(content.restore);
+      this.onCommit(() => {
+        if (kind === 'date') removeProperties(value);
+        if (content.hasChanged()) this.noteWrite(parent, key, value);
+      });
+      return value;
     }
-    return value;
+    const handler = this.#createHandler(value, kind);
+    if (!handler) return value;
+    handler.parent = parent;
+    handler.key = key;
+    return handler.proxy;
+  }
+
+  /** Returns `undefined` for an object that needs no proxy. */
+  #createHandler(value: object, kind: Kind): Handler<object> | undefined {
+    if (kind === 'collection') return new CollectionHandler(this, value as Collection);
+    if (kind === 'plain' && Object.isExtensible(value))
+      return Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value);
+    if (kind === 'instance' && Object.isExtensible(value)) return new InstanceHandler(this, value);
+    if (value === this.#fields) {
+      this.observer?.read(value, ALL_KEYS);
+      return undefined;
+    }
+    if (kind === 'secret' || isImmutable(value) || isEvent(value)) return undefined;
+    const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
+    return isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value);
   }
 
   #wrapFields(): void {
-    for (const name of this.#names) {
+    // Two fields may hold the same object, whose path must not depend on their order.
+    for (const name of this.#names.toSorted()) {
       const value = this.#fields[name];
-      if (isReference(value) && !isEvent(value)) this.#setField(name, this.wrap(value));
+      if (isReference(value) && !isEvent(value)) this.#setField(name, this.wrap(value, undefined, name));
     }
   }
 
@@ -227,10 +267,25 @@ export class UndoLog implements Owner {
       if (isKnown && unwrap(value) === before) this.#setField(name, before);
       else if (!isEvent(value)) this.#setField(name, this.store(value, fields, name));
     }
+    this.#noteFieldWrites(names);
     this.#intake.finish();
     if (this.#intake.fault !== undefined) this.abort();
     for (const change of this.#deferred) change();
     this.#machine.onGrowth?.(this.#intake.bytes);
+  }
+
+  #noteFieldWrites(names: readonly string[]): void {
+    const fields = this.#fields;
+    let keptCount = 0;
+    for (let at = 0; at < this.#names.length; at++) {
+      const name = this.#names[at]!;
+      const isKept = names[at] === name || Object.hasOwn(fields, name);
+      const value = isKept ? fields[name] : REMOVED;
+      if (isKept) keptCount += 1;
+      if (!Object.is(value, this.#values[at])) this.noteWrite(undefined, name, value);
+    }
+    if (names.length === keptCount) return;
+    for (const name of names) if (!this.#names.includes(name)) this.noteWrite(undefined, name, fields[name]);
   }
 
   #rollBack(): void {
@@ -251,15 +306,21 @@ export function unwrap(value: unknown): unknown {
 }
 
 /** The traps of one proxy. Every change aborts the run, unless a subclass records it. */
-abstract class Handler<Target extends object> implements ProxyHandler<Target> {
+abstract class Handler<Target extends object> implements ProxyHandler<Target>, Path {
   declare readonly log: UndoLog;
   declare readonly target: Target;
   declare readonly proxy: Target;
+  declare parent: Path | undefined;
+  declare key: unknown;
+  declare hash: number | undefined;
 
   constructor(log: UndoLog, target: Target, proxied = target) {
     this.log = log;
     this.target = target;
     this.proxy = new Proxy(proxied, this);
+    this.parent = undefined;
+    this.key = undefined;
+    this.hash = undefined;
   }
 
   set(_target: Target, _key: string | symbol, _value: unknown, _receiver: unknown): boolean {
@@ -329,7 +390,7 @@ class FrozenHandler extends Handler<object> {
 
   #fill(copy: object): object {
     if (Object.isExtensible(copy))
-      new ShallowCopy(this.target).writeTo(copy, (value) => this.log.wrap(value));
+      new ShallowCopy(this.target).writeTo(copy, (value) => this.log.wrap(value, this));
     return copy;
   }
 }
@@ -345,7 +406,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
     const value = (target as Properties)[key];
     if (!isReference(value)) return value;
-    if (Object.hasOwn(target, key)) return this.log.wrap(value);
+    if (Object.hasOwn(target, key)) return this.log.wrap(value, this, key);
     // The command would go on to change an object of the program.
     return key === '__proto__' ? this.log.refuse('a prototype', key) : value;
   }
@@ -365,7 +426,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     const property: PropertyDescriptor | undefined = this.#deleted?.has(key)
       ? undefined
       : Reflect.getOwnPropertyDescriptor(target, key);
-    if (property && 'value' in property) property.value = this.log.wrap(property.value);
+    if (property && 'value' in property) property.value = this.log.wrap(property.value, this, key);
     return property;
   }
 
@@ -378,7 +439,9 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
         : this.log.abort();
     if (this.#deleted?.has(key)) this.#deleteEarly();
     this.save(key);
-    (target as Properties)[key] = this.log.store(value, target, key);
+    const stored = this.log.store(value, target, key);
+    (target as Properties)[key] = stored;
+    this.log.noteWrite(this, key, stored);
     return true;
   }
 
@@ -386,6 +449,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     this.log.observer?.write(target, key);
     if (!Object.hasOwn(target, key)) return true;
     if (!this.#deleted) this.log.onCommit(() => this.#applyDeletions());
+    this.log.noteWrite(this, key, REMOVED);
     (this.#deleted ??= new Set()).add(key);
     return true;
   }
@@ -455,6 +519,7 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
   override deleteProperty(target: unknown[], key: string | symbol): boolean {
     this.log.observer?.replace?.(readElement(target, key), []);
     this.save(key);
+    this.log.noteWrite(this, key, REMOVED);
     return Reflect.deleteProperty(target, key);
   }
 
@@ -468,7 +533,8 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const keptCount = target.length - from - removed.length;
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(target.length - keptCount))));
     target.splice(from, removed.length, ...stored);
-    return removed.map((item) => log.wrap(item));
+    log.noteWrite(this, [from, removed.length], stored);
+    return removed.map((item, at) => log.wrap(item, this, from + at));
   }
 }
 
@@ -497,12 +563,17 @@ function replaceMethods<Self>(
 
 /** Only for speed: the native methods would call traps for every element that they move or compare. */
 const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
-  push: ({ log, target }, ...items) => {
+  push: (self, ...items) => {
+    const { log, target } = self;
     log.observer?.write(target, ALL_KEYS);
     log.observer?.replace?.([], items);
     const { length } = target;
     log.onRollback(() => (target.length = length));
-    for (const item of items) target.push(log.store(item, target));
+    for (const item of items) {
+      const stored = log.store(item, target);
+      log.noteWrite(self, target.length, stored);
+      target.push(stored);
+    }
     return target.length;
   },
   shift: (self) => self.splice(0, 1, [])[0],
@@ -530,6 +601,8 @@ class CollectionHandler extends Handler<Collection> {
   /** Skips deleted keys once, so that deleting the first key in a loop takes linear time. */
   #cursor: Iterator<unknown> | undefined;
   #first: IteratorResult<unknown> | undefined;
+  /** Numbers the keys that are objects, for their paths. */
+  #objectKeyCount = 0;
 
   get(target: Collection, key: string | symbol): unknown {
     if (key === HANDLER) return this;
@@ -552,15 +625,16 @@ class CollectionHandler extends Handler<Collection> {
   read(key: unknown): unknown {
     const { log, target } = this;
     log.observer?.read(target, key);
-    if (this.#added?.has(key)) return log.wrap(this.#added.get(key));
+    if (this.#added?.has(key)) return log.wrap(this.#added.get(key), this, key);
     return this.#isCleared || this.#deleted?.has(key)
       ? undefined
-      : log.wrap((target as Map<unknown, unknown>).get(key));
+      : log.wrap((target as Map<unknown, unknown>).get(key), this, key);
   }
 
   write(key: unknown, value: unknown): Collection {
     const { log, target } = this;
     log.observer?.write(target, key);
+    log.noteWrite(this, key, value);
     if (this.#isKept(key)) {
       const before = target instanceof Map ? target.get(key) : undefined;
       log.onRollback(() => insert(target, key, before));
@@ -577,6 +651,8 @@ class CollectionHandler extends Handler<Collection> {
 
   remove(key: unknown): boolean {
     this.log.observer?.write(this.target, key);
+    // A key that the collection lacks may be any object of the program.
+    if (this.#isKept(key) || this.#added?.has(key)) this.log.noteWrite(this, key, REMOVED);
     if (!this.#isKept(key)) return this.#added?.delete(key) === true;
     this.#markChanged();
     (this.#deleted ??= new Set()).add(key);
@@ -586,8 +662,17 @@ class CollectionHandler extends Handler<Collection> {
   clear(): void {
     this.log.observer?.write(this.target, ALL_KEYS);
     this.#markChanged();
+    this.log.noteWrite(this, ALL_KEYS, REMOVED);
     this.#isCleared = true;
     this.#added?.clear();
+  }
+
+  wrapKey(key: unknown): unknown {
+    return this.wrapValue(key, key);
+  }
+
+  wrapValue(key: unknown, value: unknown): unknown {
+    return this.log.wrap(value, this, isReference(key) ? this.#objectKeyCount++ : key);
   }
 
   /** Like a native iterator, the result sees later changes and stays open after a `break`. */
@@ -634,11 +719,15 @@ const SHARED_METHODS: Record<string, Method<CollectionHandler>> = {
   has: (self, key) => self.contains(self.log.find(key)),
   delete: (self, key) => self.remove(self.log.find(key)),
   clear: (self) => self.clear(),
-  keys: (self) => self.iterate((key) => self.log.wrap(key)),
-  values: (self) => self.iterate((_key, value) => self.log.wrap(value)),
-  entries: (self) => self.iterate((key, value) => [self.log.wrap(key), self.log.wrap(value)]),
+  keys: (self) => self.iterate((key) => self.wrapKey(key)),
+  values: (self) => self.iterate((key, value) => self.wrapValue(key, value)),
+  entries: (self) => self.iterate((key, value) => [self.wrapKey(key), self.wrapValue(key, value)]),
   forEach: (self, visit, receiver) => {
-    for (const args of self.iterate((key, value) => [self.log.wrap(value), self.log.wrap(key), self.proxy]))
+    for (const args of self.iterate((key, value) => [
+      self.wrapValue(key, value),
+      self.wrapKey(key),
+      self.proxy,
+    ]))
       Reflect.apply(visit as () => void, receiver, args);
   },
 };

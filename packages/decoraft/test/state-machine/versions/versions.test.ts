@@ -209,7 +209,7 @@ describe('the agreement is part of snapshots', () => {
       yield replica.snapshot();
     }
     const restored = createReplica(new SecondLedger());
-    await restored.restoreFrom(removeSessions(chunks(), 50, []));
+    await restored.restoreFrom(removeSessions(chunks(), 50, restored.sections));
     expect(restored.machines.activations.listed).toEqual([activated(new FirstLedger())]);
     expect(getSum(restored)).toBe(3);
   });

@@ -33,6 +33,7 @@ import type { Timer } from '../../replica/timers.js';
 import { reportBug } from '../../state/bugs.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
+import { digestFields } from '../../state/value-digest.js';
 import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
@@ -257,6 +258,7 @@ export class EntityStore {
   commit(entity: Entity, { argumentBytes, isDestroyed, session }: EntityChange): void {
     if (isDestroyed) return this.#destroy(entity);
     const { header } = entity;
+    this.#digest(entity);
     const version = this.#options.getVersion();
     if (header.version !== version) {
       if (entity.exists) this.#count(header.version, -1);
@@ -272,6 +274,15 @@ export class EntityStore {
     entity.footprint.addArguments(argumentBytes);
     this.#cache.recount(entity);
     this.#markChanged(entity);
+  }
+
+  /** Adds what no undo log has seen: the results of a constructor, a migration, the hooks and the indexes. */
+  #digest({ exists, hasHooks, header, machine, state }: Entity): void {
+    const digest = this.#options.calls.digest.running;
+    if (!digest) return;
+    if (hasHooks) digest.addBytes(state!);
+    else if (!exists || header.version !== this.version) digestFields(digest, machine!);
+    for (const { key, value } of header.entries) digest.addText(key).addBytes(value);
   }
 
   /** Includes the entities that have moved, until they are purged. */

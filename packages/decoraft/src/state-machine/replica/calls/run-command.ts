@@ -12,6 +12,7 @@ import {
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { reportBug } from '../../state/bugs.js';
+import { Digest } from '../../state/digest.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { CommandCause, Delivery, DeliveryOutcome, Message, NewMessage } from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
@@ -355,9 +356,12 @@ export class CommandRunner {
     const { machine } = method;
     const views = this.#options.views.prepareChange(machine.id);
     const watched = this.#options.live.find(machine.id);
+    const digest = this.#options.calls.digest.running;
     return watched
-      ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
-      : this.#transact(method, args, position, { views });
+      ? watched.runCommand(machine, (writes) =>
+          this.#transact(method, args, position, { digest, views, writes }),
+        )
+      : this.#transact(method, args, position, { digest, views });
   }
 
   /** Publishes the events of a command that has succeeded, and removes the rest of an instance that it has destroyed. */
@@ -404,6 +408,7 @@ export class CommandRunner {
       if (!execution.isDestroyed) method.verify?.(tables);
       meter?.commit();
       tables?.commit();
+      if (observers.digest) digestExecution(observers.digest, execution, timers);
       observer?.ended(false);
       this.afterChange?.({
         method,
@@ -475,7 +480,7 @@ export class CommandRunner {
             () => method.run(run.machine, args),
           )
         : method.run(run.machine, args);
-      const { isDestroyed, notifications } = running;
+      const { eventDigest, isDestroyed, notifications } = running;
       // The result may have run code of the user, such as a getter.
       rethrowFault();
       // A user above its quota must be able to destroy an entity, even if that notifies another.
@@ -485,7 +490,7 @@ export class CommandRunner {
       if (obstacle) throw obstacle;
       if (notifications.length > 0 && run.machine.isTransactional)
         demand(run, () => this.#assertRoom(run.position, run.machine, method.name, notifications));
-      return { result, notifications, isDestroyed };
+      return { result, notifications, eventDigest, isDestroyed };
     } finally {
       this.#running = undefined;
       setRunning(run.machine.instance, undefined);
@@ -504,10 +509,17 @@ export class CommandRunner {
       const { notifications, run } = this.#running;
       // Whether the command fails or runs again must not depend on who listens.
       const encoded = machine.isTransactional ? codec.encode(value) : undefined;
-      if (encoded && parameters.length > 0) codec.encode(parameters);
+      const encodedParameters = encoded && parameters.length > 0 ? codec.encode(parameters) : NO_BYTES;
       // Replicas without this event do not count it, so no replica may until the group has activated it.
       // Until then it has no subscribers, but may have local observers.
       const isCounted = machines.activations.of(machine.id)?.operations.has(id) !== false;
+      if (isCounted) {
+        this.#running.eventDigest ??= new Digest();
+        this.#running.eventDigest
+          .addWord(id)
+          .addBytes(encodedParameters)
+          .addBytes(encoded ?? NO_BYTES);
+      }
       const { ordinals } = run.position;
       run.onNotified?.(name, parameters, value);
       const ordinal = isCounted ? ordinals.next++ : ordinals.next + notifications.length;
@@ -522,4 +534,11 @@ export class CommandRunner {
       if (notification) notifications.push(notification);
     });
   }
+}
+
+/** Adds the effects of a command besides its fields and rows, which their own commits have added. */
+function digestExecution(digest: Digest, execution: CommandExecution, timers: MachineTimerScheduler): void {
+  digest.addBytes(execution.result).addWord(Number(execution.isDestroyed));
+  if (execution.eventDigest) digest.addNumber(execution.eventDigest.value);
+  timers.addRequestsTo(digest);
 }

@@ -1,6 +1,7 @@
 import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
 import type { MachineId, SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
+import type { Digest } from '../../state/digest.js';
 import type { ApplyEffects } from '../entry-result.js';
 import type { MachineClass } from '../machines/definition.js';
 import type { CommandCause, Message } from '../messages/delivery.js';
@@ -62,6 +63,8 @@ export interface Notification {
 export interface CommandExecution {
   readonly result: Uint8Array;
   readonly notifications: readonly Notification[];
+  /** Covers all its events, also those without subscribers; `undefined` if there are none. */
+  readonly eventDigest: Digest | undefined;
   /** Whether the command has destroyed its entity. */
   readonly isDestroyed: boolean;
 }
@@ -92,6 +95,7 @@ export class RunningCommand implements Running {
   readonly run: CommandRun;
   readonly group: CommandGroup;
   readonly notifications: Notification[] = [];
+  eventDigest: Digest | undefined;
   isDestroyed = false;
   #context: CommandContext | undefined;
 

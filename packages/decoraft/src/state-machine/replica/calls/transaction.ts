@@ -6,6 +6,7 @@
  * in a machine with such fields, only the checkpoint refuses values.
  */
 import { rethrowFault, withoutLimits } from '../../../base/index.js';
+import type { Digest } from '../../state/digest.js';
 import { createRefusal } from '../../state/intake.js';
 import {
   adoptState,
@@ -15,6 +16,7 @@ import {
 } from '../../state/machine-state.js';
 import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
 import { type TransactionCheck, UndoLog } from '../../state/undo-log.js';
+import { digestFields, digestSample } from '../../state/value-digest.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { CopyOnWrite } from '../snapshot/replica-view.js';
 import type { WriteSet } from './live-queries.js';
@@ -26,6 +28,8 @@ export interface ChangeObservers {
   readonly writes?: WriteSet | undefined;
   /** Set while a snapshot reads the machine. */
   readonly views?: CopyOnWrite | undefined;
+  /** Receives the stored values of a command that succeeds. */
+  readonly digest?: Digest | undefined;
 }
 
 /**
@@ -38,7 +42,7 @@ export function runTransaction<Result>(
   machine: RegisteredMachine,
   method: string,
   attempt: () => Result,
-  { views, writes }: ChangeObservers = {},
+  { digest, views, writes }: ChangeObservers = {},
   check?: TransactionCheck,
 ): Result {
   const local = writes && views ? combineObservers(writes, views) : (writes ?? views);
@@ -49,12 +53,13 @@ export function runTransaction<Result>(
   );
   try {
     if (check?.needsCheckpoint) log.abort();
-    if (!check) return log.run(attempt);
-    return log.run(() => {
-      const result = attempt();
-      if (!log.isAborted) check.verify(log);
-      return result;
+    const result = log.run(() => {
+      const attempted = attempt();
+      if (!log.isAborted) check?.verify(log);
+      return attempted;
     });
+    if (digest) digestChanges(digest, machine, log);
+    return result;
   } catch (thrown) {
     if (!log.isAborted) throw thrown;
     rethrowFault();
@@ -65,7 +70,20 @@ export function runTransaction<Result>(
   restartIfInterrupted();
   views?.settle();
   check?.beforeCheckpoint();
-  return runWithCheckpoint(machine, method, attempt, check);
+  const result = runWithCheckpoint(machine, method, attempt, check);
+  if (digest) digestChanges(digest, machine, undefined);
+  return result;
+}
+
+/** @param log `undefined` after a run with a checkpoint. */
+function digestChanges(digest: Digest, machine: RegisteredMachine, log: UndoLog | undefined): void {
+  const { instance, key } = machine;
+  // An entity with hooks is encoded after each command, and its store adds those bytes.
+  if (instance.snapshot || (key !== undefined && instance.restored)) return;
+  // The undo log cannot tell a write to a cache from a write to the state, and another replica may have no undo log.
+  if (machine.derived.names.size > 0) digestSample(digest, machine);
+  else if (log) log.addWritesTo(digest);
+  else digestFields(digest, machine);
 }
 
 /** Runs a command again whose changes the undo log could not record. Costs two copies of the state. */

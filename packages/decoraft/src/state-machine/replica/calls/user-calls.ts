@@ -25,6 +25,7 @@ import type { PausableWork } from '../pausable.js';
 import type { Section } from '../snapshot/sections.js';
 import { SUSPENDED } from '../entry-result.js';
 import { runInterruptible } from '../../state/interruptions.js';
+import type { CallDigest } from './call-digest.js';
 
 export interface UserCall {
   readonly machine: { readonly id: MachineId; readonly name: string; readonly isTransactional: boolean };
@@ -91,6 +92,7 @@ export interface CodeReloader {
 }
 
 export class UserCalls {
+  readonly digest: CallDigest;
   /** The default suits a replica without a group, such as that of `testMachine`. */
   supervisor: CallSupervisor = {
     runLocal: runAlone,
@@ -124,11 +126,13 @@ export class UserCalls {
 
   readonly #code: CodeReloader;
 
-  constructor(code: CodeReloader) {
+  constructor(code: CodeReloader, digest: CallDigest) {
     this.#code = code;
+    this.digest = digest;
   }
 
   beginEntry(index: number): void {
+    this.digest.beginEntry();
     this.#index = index;
     this.#step = 0;
     this.verdictCount = 0;
@@ -171,11 +175,26 @@ export class UserCalls {
    * @throws What `body` throws; {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
    */
   runLogged<Value>(call: UserCall, body: () => Value): Value {
-    if (isOwnMachine(call)) return body();
-    if (this.#entered) return this.#runNested(this.#entered, call, body);
+    if (this.#entered) return isOwnMachine(call) ? body() : this.#runNested(this.#entered, call, body);
+    this.digest.beginCall(call.method);
+    try {
+      return isOwnMachine(call) ? body() : this.#supervise(call, body);
+    } catch (thrown) {
+      if (thrown === SUSPENDED) this.digest.discardCall();
+      else this.digest.failCall(thrown);
+      throw thrown;
+    }
+  }
+
+  #supervise<Value>(call: UserCall, body: () => Value): Value {
     this.#code.maybeReload(call.machine.id, this.#limitReload);
+    const attempt = (): Value => {
+      // An interrupted call may get another try.
+      this.digest.discardCall();
+      return body();
+    };
     const position = { index: this.#index, step: this.#step };
-    const result = this.supervisor.runLogged(call, position, () => this.#run(call, body));
+    const result = this.supervisor.runLogged(call, position, () => this.#run(call, attempt));
     if (result.kind === 'returned') return result.value;
     if (result.kind === 'threw') throw result.thrown;
     if (result.kind === 'suspended') throw SUSPENDED;
@@ -225,11 +244,12 @@ export class UserCalls {
   /**
    * Applies the entry of a verdict. Its call has failed earlier, because supervisors read verdicts ahead.
    *
-   * @throws DecoraftError `Corrupted` if this state includes the call. Only `decoraft skip` can cause that.
+   * @throws DecoraftError `Corrupted` if this state includes the call, which `decoraft skip` can cause. Not with
+   *   digests: they show the difference, and the node then copies the state of another member.
    */
   applyVerdict({ position, report }: VerdictProposal): void {
     const others = this.#failed.filter((each) => compareCallPositions(each, position) !== 0);
-    if (others.length === this.#failed.length)
+    if (others.length === this.#failed.length && !this.digest.running)
       throw new DecoraftError(
         'Corrupted',
         `this node has run ${report.method} in entry ${position.index}, which an operator has skipped since; ` +

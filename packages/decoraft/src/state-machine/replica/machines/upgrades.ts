@@ -6,6 +6,7 @@ import {
   type UpgradeMachinesProposal,
 } from '../../../protocol/index.js';
 import type { GroupRows } from '../../../rows/index.js';
+import { digestFields } from '../../state/value-digest.js';
 import type { LiveResults } from '../calls/live-queries.js';
 import { CallFailed, type UserCalls } from '../calls/user-calls.js';
 import { type ApplyEffects, type MachineUpgraded, type MigrationFailed, SUSPENDED } from '../entry-result.js';
@@ -162,6 +163,9 @@ export class Upgrades {
       return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, release, code, message };
     }
     activations.activate(table);
+    // The state comes from a constructor or a migration, which have no undo log.
+    const digest = this.#options.calls.digest.running;
+    if (digest && from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
     if (before) this.#options.tables.switched(before, table);
     return describeUpgrade(before, table, index);

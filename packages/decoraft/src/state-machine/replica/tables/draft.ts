@@ -91,7 +91,7 @@ export class Draft {
 
   save(): void {
     const directory = encodeDirectory(this.#directory);
-    for (const [key, value] of this.rows.changes) this.store.write(key, value);
+    this.store.writeChanges(this.rows.changes);
     const isUnchanged = directory !== undefined && areEqualBytes(directory, this.#storedDirectory);
     if (!isUnchanged) this.store.write(this.owner, directory);
   }

@@ -1,6 +1,7 @@
 import { assertInvariant, NO_BYTES, type RowKey } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
+import { Digest } from '../../state/digest.js';
 import type { WatchedRows } from '../calls/live-queries.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { ReplicaContext } from '../replica-context.js';
@@ -64,6 +65,20 @@ export class TableStore {
     if (value) this.watched.set(key, value);
     else this.watched.delete(key);
     this.#core.features.ownership.noteRowChange(this.id, key);
+  }
+
+  /** Like {@link write}, for the rows that a call has changed. */
+  writeChanges(changes: Iterable<readonly [RowKey, Uint8Array | undefined]>): void {
+    const rowDigest = new Digest();
+    // A sum, because the order of the writes has no effect, and may follow a derived field.
+    let sum = 0;
+    for (const [key, value] of changes) {
+      this.write(key, value);
+      rowDigest.value = value ? 1 : 0;
+      rowDigest.addText(key).addBytes(value ?? NO_BYTES);
+      sum = (sum + (rowDigest.value | 0)) | 0;
+    }
+    this.#core.calls.digest.running?.addWord(sum);
   }
 
   /** Starts the background work that migrates and indexes stored rows, from the beginning even if it is in progress. */

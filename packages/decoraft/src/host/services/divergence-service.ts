@@ -1,0 +1,63 @@
+/** The requests and reports about nodes whose state differs from the acknowledged one: see `verification/`. */
+import { createRefusal, DecoraftError, NO_BYTES } from '../../base/index.js';
+import { formatAcceptCommand, GROUP_METHOD } from '../../protocol/index.js';
+import { type CallContext, decodeValue, type Method } from '../../rpc/index.js';
+import { createNotLeaderError } from '../common/errors.js';
+import type { Duty } from '../duties/duty.js';
+import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import { decodeSnapshotRequest } from '../snapshots/snapshot-messages.js';
+import { checkSender } from './peer-service.js';
+
+export function listDivergenceMethods(host: GroupHost): readonly Method[] {
+  function offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const node = getStartedNode(host);
+    const { index, member } = decodeSnapshotRequest(payload);
+    checkSender(node, member, call);
+    node.verification.assertUsable();
+    if (node.replica.appliedIndex < index)
+      throw createRefusal('Unavailable', `it has not applied entry ${index} yet`);
+    node.verification.noteUnrepeatable(index);
+    return node.snapshots.offer(member.id, index);
+  }
+
+  function accept(payload: Uint8Array, { caller }: CallContext): Uint8Array {
+    const node = getStartedNode(host);
+    const { containment, verification } = node;
+    if (!node.isElected || !containment.hasReadInherited) throw createNotLeaderError(node);
+    const index = decodeValue(payload);
+    if (!verification.divergence || verification.divergence.index !== index) {
+      const problem = `the leader has not diverged at entry ${String(index)}`;
+      throw new DecoraftError('NotFound', `${problem}; \`decoraft status\` shows what the group waits for`);
+    }
+    // The request may be a repeated one, or a member has just provided the acknowledged state.
+    if (!verification.hasDiverged || node.fetcher.isRestoring) return NO_BYTES;
+    host.ports.logger.log('warn', 'an operator has accepted a state that differs from the acknowledged one', {
+      index,
+      principal: caller?.principal.id,
+    });
+    // The entries so far have the former digests, so neither a restart nor a restore may run them again.
+    const { lastIndex } = node.status();
+    node.snapshots.requireCoverage(lastIndex);
+    verification.noteUnrepeatable(lastIndex);
+    verification.accept();
+    return NO_BYTES;
+  }
+
+  return [
+    { kind: 'unary', name: GROUP_METHOD.offerState, handle: offer },
+    { kind: 'unary', name: GROUP_METHOD.acceptState, handle: accept },
+  ];
+}
+
+/** Shows a divergence in the node's log, its probes and the status of its group. */
+export function createDivergenceDuty(group: string): Duty {
+  return {
+    waits({ fetcher, isElected, verification: { divergence } }) {
+      if (!divergence || divergence.isResolved) return [];
+      const lastResort = `if no member has it, run \`${formatAcceptCommand(group, divergence.index)}\``;
+      const details = [divergence.description, fetcher.progress, isElected ? lastResort : ''];
+      return [{ what: 'the acknowledged state', details: details.filter(Boolean).join('; ') }];
+    },
+    describe: ({ verification: { divergence } }) => (divergence ? { divergence } : {}),
+  };
+}

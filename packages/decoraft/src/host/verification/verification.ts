@@ -1,0 +1,219 @@
+/**
+ * # Verification
+ *
+ * The same log should give the same state. But a call may depend on something that is not in the log, such as a
+ * variable of a library or the version of Node.js. So every repeated run of a call is compared with its first:
+ *
+ * 1. **The leader publishes its digest** of the calls so far, wherever it names its applied index: in its entries and
+ *    in its messages. An idle leader appends an entry for that purpose.
+ * 2. **Every replica compares its own digest** when it reaches that index: see `digest-check.ts`.
+ * 3. **The first run is right,** because clients have received its results. A replica that differs has *diverged*. It
+ *    applies nothing and answers no call, but still votes and stores entries. If it is elected, it only hands over.
+ * 4. **A diverged replica copies the state of a member that has not diverged:** see `state-fetcher.ts`. If there is no
+ *    such member, the group waits until an operator accepts the state of its leader.
+ *
+ * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/divergence.md` lists what the
+ * comparison cannot see.
+ */
+import {
+  createDeferred,
+  createRefusal,
+  DecoraftError,
+  type Deferred,
+  type Logger,
+} from '../../base/index.js';
+import {
+  type CallsDiffered,
+  describeDifferingCalls,
+  type Divergence,
+  type FirstRun,
+  readLeaderKind,
+} from '../../protocol/index.js';
+import type { Entry } from '../../raft/index.js';
+import type { NodeView, ProposeOwn } from '../common/node-view.js';
+import type { Containment } from '../containment/containment.js';
+import { hasProposal } from '../containment/settlement.js';
+import { DigestCheck, OWN_ENGINE } from './digest-check.js';
+
+interface VerificationOptions {
+  readonly node: Pick<NodeView, 'id' | 'replica'>;
+  readonly containment: Pick<Containment, 'runsFirst'>;
+  readonly logger: Logger;
+  readonly proposeOwn: ProposeOwn;
+  /** Called after {@link Verification.hasDiverged} has changed. */
+  readonly onChange: () => void;
+  /** Called if the group switches to other code while this node applies nothing. */
+  readonly onSwitchSkipped: () => void;
+  readonly onDiverged: (calls: CallsDiffered) => void;
+}
+
+const isSwitch = (entry: Entry): boolean =>
+  hasProposal(entry) && readLeaderKind(entry.data) === 'agree-machines';
+
+/** Decides whether the state of one node is the acknowledged one. */
+export class Verification {
+  /** The latest divergence of this process. It stays after its end, for operators. */
+  divergence: Divergence | undefined;
+  /** A replay may be unable to pass this entry, because a member has diverged before it. 0 if none has. */
+  unrepeatableIndex = 0;
+  readonly #options: VerificationOptions;
+  readonly #check: DigestCheck;
+  /** Resolves after the next entry or snapshot. Only set for {@link confirm}. */
+  #progress: Deferred<void> | undefined;
+  #digestAtLastTick = 0;
+  #logging: Promise<unknown> | undefined;
+  #isStopped = false;
+
+  constructor(options: VerificationOptions) {
+    this.#options = options;
+    this.#check = new DigestCheck(options.node.replica);
+  }
+
+  // The first run
+
+  /** The digest that this node publishes. A new leader has none until it has matched those of its predecessors. */
+  get firstRun(): FirstRun | undefined {
+    const { containment, node } = this.#options;
+    const { replica } = node;
+    if (!containment.runsFirst || this.#check.isPending || !replica.semantics.commands.hasDigests)
+      return undefined;
+    return { digest: replica.digest.value, engine: OWN_ENGINE };
+  }
+
+  /** Must be called on every tick. Under load, the entries of clients carry the digest. */
+  tick(): void {
+    const { value } = this.#options.node.replica.digest;
+    if (value === this.#digestAtLastTick) void this.logDigest();
+    this.#digestAtLastTick = value;
+  }
+
+  /** Makes a leader append its digest, if the log lacks it. Never rejects: a later tick tries again. */
+  logDigest(): Promise<unknown> | undefined {
+    const { node, proposeOwn } = this.#options;
+    if (node.replica.digest.value === this.#check.loggedDigest || !this.firstRun) return undefined;
+    this.#logging ??= proposeOwn({ kind: 'advance-time' })
+      .catch(() => undefined)
+      .finally(() => (this.#logging = undefined));
+    return this.#logging;
+  }
+
+  // Repeated runs
+
+  /** Must receive all committed entries in order, before they are applied. */
+  read(entries: readonly Entry[]): void {
+    for (const entry of entries) this.#check.read(entry);
+    this.#update();
+    if (this.hasDiverged && entries.some(isSwitch)) this.#options.onSwitchSkipped();
+  }
+
+  /** Takes the digest from a message of the leader. */
+  expect(index: number, firstRun: FirstRun): void {
+    this.#check.expect(index, firstRun);
+    this.#update();
+  }
+
+  /** Must be called after each applied entry. */
+  applied(): void {
+    this.#check.applied();
+    this.#update();
+  }
+
+  /** Must be called after the snapshot of another member was restored. */
+  restored(): void {
+    this.#check.restart();
+    if (this.hasDiverged && !this.#check.difference) this.#resolve('has copied the state of another member');
+    this.#update();
+  }
+
+  /**
+   * Resolves when no known first run can contradict the state at `index`. A snapshot waits for that, because it
+   * replaces the entries from which a restart could still compute the right state.
+   *
+   * @throws DecoraftError `Cancelled` if this node has diverged or stopped.
+   */
+  async confirm(index: number): Promise<void> {
+    while (!this.hasDiverged && !this.#isStopped) {
+      if (!this.#check.isPending || this.#check.equalIndex >= index) return;
+      this.#progress ??= createDeferred();
+      await this.#progress.promise;
+    }
+    throw new DecoraftError(
+      'Cancelled',
+      `the state at entry ${index} is not saved: the node has diverged or stopped`,
+    );
+  }
+
+  /** Whether the current state needs no further comparison: see {@link confirm}. */
+  get isConfirmed(): boolean {
+    return !this.#check.isPending || this.#check.equalIndex >= this.#options.node.replica.appliedIndex;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#wake();
+  }
+
+  // Divergence
+
+  get hasDiverged(): boolean {
+    return this.divergence?.isResolved === false;
+  }
+
+  /** Returns the error for a call that needs the state; `undefined` unless this node has diverged. */
+  findRefusal(): DecoraftError | undefined {
+    if (!this.hasDiverged) return undefined;
+    const problem = `node ${this.#options.node.id} answers no calls, because ${this.divergence!.description}`;
+    return createRefusal('Unavailable', `${problem}; retry on another node, or run \`decoraft status\``, {
+      hasDiverged: true,
+    });
+  }
+
+  /** @throws DecoraftError `Unavailable` if this node has diverged. */
+  assertUsable(): void {
+    const refusal = this.findRefusal();
+    if (refusal) throw refusal;
+  }
+
+  /** Takes the state of this node out of service, until another one replaces it. */
+  diverge(index: number, description: string): void {
+    const { logger, onChange } = this.#options;
+    if (this.hasDiverged) return;
+    this.divergence = { index, description, isResolved: false };
+    logger.log('error', `this node has diverged, and answers no calls: ${description}`, { index });
+    onChange();
+    this.#wake();
+  }
+
+  /** Makes the state of this node the right one. It must be the elected leader, and have read all earlier entries. */
+  accept(): void {
+    this.#check.accept();
+    this.#resolve('continues with its own state, which an operator has accepted');
+  }
+
+  /** Raises {@link unrepeatableIndex}. */
+  noteUnrepeatable(index: number): void {
+    this.unrepeatableIndex = Math.max(this.unrepeatableIndex, index);
+  }
+
+  #resolve(how: string): void {
+    const { logger, node, onChange } = this.#options;
+    this.divergence = { ...this.divergence!, isResolved: true };
+    this.noteUnrepeatable(node.replica.appliedIndex);
+    logger.log('warn', `this node ${how}`, { index: node.replica.appliedIndex });
+    onChange();
+  }
+
+  #update(): void {
+    const { difference } = this.#check;
+    if (difference && !this.hasDiverged) {
+      this.diverge(difference.index, describeDifferingCalls(difference));
+      this.#options.onDiverged(difference);
+    }
+    this.#wake();
+  }
+
+  #wake(): void {
+    this.#progress?.resolve();
+    this.#progress = undefined;
+  }
+}

@@ -1,0 +1,69 @@
+/** The comparison of repeated runs with the first: as the log, the nodes and operators exchange it. */
+import type { ByteReader, ByteWriter } from '../base/index.js';
+import { DEFAULT_GROUP } from './ids.js';
+
+/** What the calls up to some entry did when a leader ran them first. */
+export interface FirstRun {
+  /** See `CallDigest`. */
+  readonly digest: number;
+  /** The leader's version of Node.js: see {@link encodeEngine}. */
+  readonly engine: number;
+}
+
+export const FIRST_RUN_BYTES = 12;
+
+export function writeFirstRun(writer: ByteWriter, { digest, engine }: FirstRun): void {
+  writer.u53(digest).u32(engine);
+}
+
+export function readFirstRun(reader: ByteReader): FirstRun {
+  return { digest: reader.u53(), engine: reader.u32() };
+}
+
+/** Converts a version such as `20.19.5` to one byte for each of its numbers. */
+export function encodeEngine(version: string): number {
+  return version.split('.', 3).reduce((engine, part) => (engine << 8) | (Number.parseInt(part) & 0xff), 0);
+}
+
+export function formatEngine(engine: number): string {
+  return `${engine >>> 16}.${(engine >>> 8) & 0xff}.${engine & 0xff}`;
+}
+
+/** Calls have had another outcome or effect on this node than in their first run. */
+export interface CallsDiffered {
+  readonly kind: 'calls-differed';
+  /** The first entry that may have the call. All before it had the same effects. */
+  readonly firstIndex: number;
+  /** The last entry that may have the call. */
+  readonly index: number;
+  /** The methods that these entries have called, as `machine.method`; at most ten. */
+  readonly methods: readonly string[];
+  /** The version of Node.js, such as `20.19.5`, on the leader that has reported the first run. */
+  readonly firstEngine: string;
+  /** The same for this node. */
+  readonly engine: string;
+}
+
+/** The latest difference between the state of a node and that of its group. */
+export interface Divergence {
+  /** The entry that `decoraft accept` takes. */
+  readonly index: number;
+  /** Names the entries and methods. Every client may read it, so it has no keys and no arguments. */
+  readonly description: string;
+  /** False while the node answers no calls. */
+  readonly isResolved: boolean;
+}
+
+export function describeDifferingCalls(calls: CallsDiffered): string {
+  const { engine, firstEngine, firstIndex, index, methods } = calls;
+  const entries = firstIndex === index ? `entry ${index}` : `entries ${firstIndex} to ${index}`;
+  const subject = methods.length > 0 ? `${methods.join(' or ')} in ${entries}` : `code up to entry ${index}`;
+  const engines =
+    engine === firstEngine ? '' : ` (another version of Node.js: ${firstEngine} then, ${engine} now)`;
+  return `${subject} differed from its first run${engines}`;
+}
+
+/** Returns the command line that lets a group continue although none of its members has the acknowledged state. */
+export function formatAcceptCommand(group: string, index: number): string {
+  return group === DEFAULT_GROUP ? `decoraft accept ${index}` : `decoraft accept ${index} --group ${group}`;
+}

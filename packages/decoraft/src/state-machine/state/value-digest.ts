@@ -1,0 +1,220 @@
+/**
+ * Adds the values that a call has stored to a digest. Equal runs must give equal digests on all replicas, although
+ * their caches and derived fields differ. There are three ways, from which `calls/transaction.ts` chooses:
+ *
+ * - {@link digestWrites} takes the writes that an undo log has seen. This is the usual way.
+ * - {@link digestFields} takes the whole state, after code that has processed the whole state anyway.
+ * - {@link digestSample} takes a bounded part of the state, if the writes may differ harmlessly.
+ */
+import { compareText, getBytes, isSecret, readSecret } from '../../base/index.js';
+import { isEvent } from '../api/event.js';
+import { Digest } from './digest.js';
+import { isState, type NamedMachine } from './machine-state.js';
+import { type Collection, getKind, isImmutable, isReference, type Properties } from './object-graph.js';
+
+/** A sample ends after this many properties, elements and entries. */
+const SAMPLED_PARTS = 256;
+/** A sample has this many characters of each string, and as many bytes of binary data. */
+const SAMPLED_LENGTH = 1_024;
+
+/** Precedes each value, so that `1`, `'1'` and `[1]` differ. */
+const TAG = {
+  number: 1,
+  string: 2,
+  otherPrimitive: 3,
+  reference: 4,
+  existing: 5,
+  immutable: 6,
+  object: 7,
+  array: 8,
+  map: 9,
+  set: 10,
+  date: 11,
+  binary: 12,
+  secret: 13,
+} as const;
+
+/** The way by which a command has first reached an object of the state. It tells equal objects apart. */
+export interface Path {
+  /** `undefined` for a field of the machine. */
+  readonly parent: Path | undefined;
+  readonly key: unknown;
+  /** The hash of all keys, once a write has needed it. */
+  hash: number | undefined;
+}
+
+/** One change of the state. */
+export interface Write {
+  /** The changed object; `undefined` for the machine itself. */
+  readonly path: Path | undefined;
+  readonly key: unknown;
+  /** The stored value, or {@link REMOVED}. */
+  readonly value: unknown;
+}
+
+export const REMOVED = Symbol('decoraft.removed');
+
+/** Returns the path of an object that the state had before the command. */
+type FindPath = (object: object) => Path | undefined;
+
+/** An object that was already stored counts by its path, so the cost does not depend on the size of the state. */
+export function digestWrites(digest: Digest, writes: readonly Write[], findPath: FindPath): void {
+  const walk = new ValueWalk(digest, findPath);
+  for (const { key, path, value } of writes) {
+    if (path) digest.addNumber(hashPath(path));
+    walk.add(key);
+    walk.add(value);
+  }
+  walk.finish();
+}
+
+/** Adds nothing for a machine with its own `snapshot()`, whose fields need not be equal on all replicas. */
+export function digestFields(digest: Digest, machine: NamedMachine): void {
+  new ValueWalk(digest).addFields(machine);
+}
+
+/** Like {@link digestFields}, but only adds the values that are nearest to the fields. */
+export function digestSample(digest: Digest, machine: NamedMachine): void {
+  new ValueWalk(digest, undefined, SAMPLED_PARTS, SAMPLED_LENGTH).addFields(machine);
+}
+
+/** Visits values breadth first. Recursion could overflow the stack. */
+class ValueWalk {
+  readonly #digest: Digest;
+  readonly #findPath: FindPath | undefined;
+  readonly #maxLength: number;
+  #partsLeft: number;
+  /** The objects to visit, with their numbers. Created on first use: many commands store only primitives. */
+  #objects: Map<object, number> | undefined;
+
+  constructor(digest: Digest, findPath?: FindPath, maxParts = Infinity, maxLength = Infinity) {
+    this.#digest = digest;
+    this.#findPath = findPath;
+    this.#partsLeft = maxParts;
+    this.#maxLength = maxLength;
+  }
+
+  addFields(machine: NamedMachine): void {
+    if (machine.instance.snapshot) return;
+    const fields = machine.instance as unknown as Properties;
+    for (const name of Object.keys(fields).toSorted(compareText))
+      if (isState(machine, name) && !isEvent(fields[name])) this.#addPart(name, fields[name]);
+    this.finish();
+  }
+
+  /** The contents of an object are only added by {@link finish}. */
+  add(value: unknown): void {
+    const digest = this.#digest;
+    if (typeof value === 'number') digest.addWord(TAG.number).addNumber(value);
+    else if (typeof value === 'string') digest.addWord(TAG.string).addText(this.#shorten(value));
+    else if (isReference(value)) this.#addReference(value);
+    else
+      digest
+        .addWord(TAG.otherPrimitive)
+        .addText(typeof value === 'bigint' ? value.toString(16) : String(value));
+  }
+
+  finish(): void {
+    // The map grows during the loop.
+    if (this.#objects) for (const object of this.#objects.keys()) this.#addContents(object);
+  }
+
+  #shorten(text: string): string {
+    return text.length > this.#maxLength ? text.slice(-this.#maxLength) : text;
+  }
+
+  #addReference(object: object): void {
+    const digest = this.#digest;
+    const path = this.#findPath?.(object);
+    if (path) digest.addWord(TAG.existing).addNumber(hashPath(path));
+    else if (this.#findPath && isImmutable(object))
+      digest.addWord(TAG.immutable).addNumber(this.#hashImmutable(object));
+    else {
+      this.#objects ??= new Map();
+      const number = this.#objects.get(object) ?? this.#objects.size;
+      this.#objects.set(object, number);
+      digest.addWord(TAG.reference).addWord(number);
+    }
+  }
+
+  /** Such objects have no proxies, and so no paths. Their hashes are kept, because they may be large. */
+  #hashImmutable(object: object): number {
+    const known = immutableHashes.get(object);
+    if (known !== undefined) return known;
+    const digest = new Digest();
+    new ValueWalk(digest, this.#findPath).#addContents(object);
+    immutableHashes.set(object, digest.value);
+    return digest.value;
+  }
+
+  #addContents(object: object): void {
+    const digest = this.#digest;
+    const kind = getKind(object);
+    if (Array.isArray(object)) this.#addElements(object);
+    else if (kind === 'plain') this.#addProperties(object as Properties);
+    else if (kind === 'collection') this.#addEntries(object as Collection);
+    else if (kind === 'date') digest.addWord(TAG.date).addNumber((object as Date).getTime());
+    else if (kind === 'binary')
+      digest.addWord(TAG.binary).addBytes(getBytes(object).subarray(0, this.#maxLength));
+    else if (isSecret(object)) digest.addWord(TAG.secret).addText(readSecret(object));
+  }
+
+  /** Starts at the end, where a sample finds the latest elements. */
+  #addElements(array: readonly unknown[]): void {
+    this.#digest.addWord(TAG.array).addWord(array.length);
+    for (let at = array.length - 1; at >= 0 && this.#partsLeft > 0; at--) {
+      // An array with holes may be far longer than its contents.
+      if (!(at in array)) return this.#addProperties(array as unknown as Properties);
+      this.#partsLeft -= 1;
+      this.add(array[at]);
+    }
+  }
+
+  #addEntries(collection: Collection): void {
+    this.#digest.addWord(collection instanceof Map ? TAG.map : TAG.set).addWord(collection.size);
+    if (collection.size > this.#partsLeft) return;
+    for (const [key, value] of collection.entries()) this.#addPart(key, value);
+  }
+
+  #addProperties(object: Properties): void {
+    if (this.#partsLeft <= 0) return;
+    const keys = this.#partsLeft === Infinity ? Object.keys(object) : listFewKeys(object);
+    this.#digest.addWord(TAG.object).addWord(keys.length);
+    for (const key of keys) this.#addPart(key, object[key]);
+  }
+
+  #addPart(key: unknown, value: unknown): void {
+    this.#partsLeft -= 1;
+    this.add(key);
+    this.add(value);
+  }
+}
+
+const immutableHashes = new WeakMap<object, number>();
+
+function hashPath(path: Path): number {
+  const unhashed: Path[] = [];
+  for (let step: Path | undefined = path; step && step.hash === undefined; step = step.parent)
+    unhashed.push(step);
+  for (const step of unhashed.toReversed()) {
+    const digest = new Digest().addNumber(step.parent?.hash ?? 0);
+    // A key that is an object adds only its tag, because the walk does not finish.
+    new ValueWalk(digest).add(step.key);
+    step.hash = digest.value;
+  }
+  return path.hash!;
+}
+
+/** For each object that was too large for a sample, enough of its keys to show that it still is. */
+const keysOfLargeObjects = new WeakMap<object, readonly string[]>();
+
+/** Returns no keys for an object that is too large for a sample. Counting them at each command would be slow. */
+function listFewKeys(object: object): readonly string[] {
+  if (keysOfLargeObjects.get(object)?.every((key) => Object.hasOwn(object, key))) return [];
+  const keys = Object.keys(object);
+  if (keys.length <= SAMPLED_PARTS) return keys;
+  // Queues and stacks delete their middle keys last.
+  const start = Math.floor((keys.length - SAMPLED_PARTS - 1) / 2);
+  keysOfLargeObjects.set(object, keys.slice(start, start + SAMPLED_PARTS + 1));
+  return [];
+}

@@ -1,0 +1,151 @@
+import { cmd, derived, event, StateMachine, sub, table } from 'decoraft';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  operationId,
+  type Proposal,
+  type SessionId,
+} from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { describe, expect, it } from 'vitest';
+
+/** @param input Stands for anything that is not in the log. It is 0 on one replica, and 1 on the other. */
+type Command = (self: Plain, input: number) => unknown;
+
+let running: (self: Plain) => unknown;
+
+class Plain extends StateMachine {
+  any: unknown = undefined;
+  list = [{ count: 0 }, { count: 0 }];
+  record: Record<string, number> = { 0: 0, 1: 0 };
+  map = new Map([0, 1].map((key) => [key, { count: 0 }]));
+  set = new Set([{ count: 0 }, { count: 0 }]);
+  date = new Date(5);
+  bytes = new Uint8Array(2);
+  rows = table<number, number>();
+
+  @sub onChange = event<(key: number) => number>();
+
+  @cmd run(): unknown {
+    return running(this);
+  }
+
+  @cmd receive(_value: number): void {}
+
+  remind(delayMs: number, value: number): void {
+    this.schedule(delayMs, 'receive', value);
+  }
+
+  post(key: string, value: number): void {
+    this.send(Plain, 'receivers', key).receive(value);
+  }
+}
+
+class WithCache extends Plain {
+  @derived cache = new Map<number, unknown>();
+
+  override restored(): void {}
+}
+
+for (const type of [Plain, WithCache])
+  defineOperations(
+    type,
+    'machine Plain\ncmd run(): unknown\ncmd receive(value: number): void\nsub onChange(key: number): number\n',
+  );
+
+/** Runs the command on an instance that exists already, and returns the digest. */
+function getDigest(machine: StateMachine, args: readonly string[], command: Command, input: number): number {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  replica.register('subject', machine);
+  replica.register('receivers', entities(Plain));
+  const apply = (proposal: Proposal) =>
+    replica.apply({
+      index: replica.appliedIndex + 1,
+      term: 1,
+      data: encodeTimestampedProposal(1, encodeProposal(proposal)),
+    });
+  apply(replica.upgrades.createFirstProposal());
+  const session = apply({ kind: 'open-session', timeoutMs: 1_000 }).index as SessionId;
+  const calls = [{ machine: machineId('subject'), operation: operationId('run'), args: encodeValue(args) }];
+  const run = (sequence: number) =>
+    apply({ kind: 'command', origin: { session, sequence, acknowledged: 0 }, calls });
+  running = () => undefined;
+  expect(run(1).outcome).toMatchObject({ kind: 'value' });
+  running = (self) => command(self, input);
+  run(2);
+  return replica.digest.value;
+}
+
+function fail(message: string, code?: string): never {
+  throw Object.assign(new Error(message), { code });
+}
+
+const DIFFERENT: Record<string, Command> = {
+  'a result': (_, input) => input,
+  'an outcome': (_, input) => void (input && fail('no')),
+  'the code of an error': (_, input) => fail('no', `E${input}`),
+  'an event without subscribers': (self, input) => self.onChange(1).notify(input),
+  'the parameter of an event': (self, input) => self.onChange(input).notify(1),
+  'the delay of a timer': (self, input) => self.remind(100 + input, 1),
+  'the argument of a timer': (self, input) => self.remind(100, input),
+  'the receiver of a message': (self, input) => self.post(`key${input}`, 1),
+  'a row': (self, input) => self.rows.set(1, input),
+  'the key of a row': (self, input) => self.rows.set(input, 1),
+  'a field': (self, input) => void (self.any = input),
+  'the type of a field': (self, input) => void (self.any = input ? '1' : 1),
+  'the last bit of a number': (self, input) => void (self.any = 1 + input * Number.EPSILON),
+  'a part of a new object': (self, input) =>
+    void (self.any = { a: [new Map([[1, new Set([`x${input}`])]])] }),
+  'a part of a frozen object': (self, input) => void (self.any = Object.freeze([Object.freeze({ input })])),
+  'a change of a new object after it was stored': (self, input) => {
+    const added = { count: 0 };
+    self.list.push(added);
+    added.count = input;
+  },
+  'the choice of an element': (self, input) => void (self.list[input]!.count = 1),
+  'the choice of an entry': (self, input) => void ([...self.map.values()][input]!.count = 1),
+  'the choice of a member': (self, input) => void ([...self.set][input]!.count = 1),
+  'a reference to an existing object': (self, input) => void (self.any = self.list[input]),
+  'a deleted property': (self, input) => void delete self.record[input],
+  'a deleted entry': (self, input) => void self.map.delete(input),
+  'a cleared map': (self, input) => void (input && self.map.clear()),
+  'a splice': (self, input) => void self.list.splice(input, 0, { count: 7 }),
+  'a date that changes in place': (self, input) => void self.date.setTime(input),
+  'bytes that change in place': (self, input) => void (self.bytes[input] = 1),
+  'a write without an undo log': (self, input) => void Object.freeze(Object.assign(self.record, { input })),
+};
+
+const HARMLESS: Record<string, Command> = {
+  'the text of an error': (_, input) => fail(`text ${input}`),
+  'a write before an error': (self, input) => fail(String((self.any = input))),
+  'a read': (self, input) => void self.list[input]!.count,
+};
+
+describe.each<[string, () => StateMachine, string[]]>([
+  ['a single machine', () => new Plain(), []],
+  ['a single machine with a derived field', () => new WithCache(), []],
+  ['an entity', () => entities(Plain), ['key']],
+  ['an entity with a hook', () => entities(WithCache), ['key']],
+])('the digest of %s', (_, create, args) => {
+  const countDigests = (command: Command): number =>
+    new Set([0, 0, 1].map((input) => getDigest(create(), args, command, input))).size;
+
+  it.each(Object.entries(DIFFERENT))('covers %s', (_name, command) => {
+    expect(countDigests(command)).toBe(2);
+  });
+
+  it.each(Object.entries(HARMLESS))('ignores %s', (_name, command) => {
+    expect(countDigests(command)).toBe(1);
+  });
+});
+
+it('the digest ignores a cache, even if only one replica can keep its undo log', () => {
+  const command: Command = (self, input) => {
+    (self as WithCache).cache.set(input, input ? new WeakMap() : 'plain');
+    self.list[0]!.count += 1;
+  };
+  expect(getDigest(new WithCache(), [], command, 0)).toBe(getDigest(new WithCache(), [], command, 1));
+});
