@@ -66,6 +66,7 @@ export const FOCUS = {
   crowded: 'quotas nodes=1',
   // Leaders fail right after calls that finish on some nodes, and have faults on others.
   verdicts: 'containment heavyShare=0.8 outageShare=0.5 nodes=3 clients=2 thinkMs=150',
+  digests: 'divergence transfer snapshot nodes=3 clients=2 durationMs=4000',
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',

@@ -15,6 +15,7 @@ import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
 import { SECRETS } from './list/secrets.js';
+import { VERIFICATION } from './list/verification.js';
 import { SEMANTICS } from './list/semantics.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
@@ -42,6 +43,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...WORKFLOWS,
   ...SECRETS,
   ...SEMANTICS,
+  ...VERIFICATION,
   ...COLLECTIONS,
   ...SNAPSHOTS,
   ...READS,

@@ -44,7 +44,7 @@ export interface Run {
 export interface Part
   extends
     Partial<Pick<TunedSimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
-    Pick<Extension, 'description' | 'openSandbox'> {
+    Pick<Extension, 'description' | 'expectsDivergence' | 'openSandbox'> {
   readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
   readonly use?: (context: WorkloadContext) => User;

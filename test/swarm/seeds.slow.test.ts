@@ -73,6 +73,11 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
   expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
+  'a call that differs is reported and healed: %s',
+  (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
+);
+
 test.each(seeds(1))('no node ends for a lack of file descriptors: seed %i', (seed) =>
   expectNoViolation(
     seed,

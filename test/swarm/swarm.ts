@@ -217,6 +217,7 @@ export class Swarm {
     return {
       description: merge(this.#parts.map(({ description }) => description)),
       openSandbox: this.#parts.find(({ openSandbox }) => openSandbox)?.openSandbox,
+      expectsDivergence: () => this.#parts.some((part) => part.expectsDivergence?.()),
       allows: (change) => (change === 'drain' ? this.#has('drains') : this.#nowMs >= firstSplitMs),
       beginFaults: (stage) => this.#operate(stage),
       stepped: ({ assembled }) => assembled?.groups.forEach((raft) => this.#fresh.record(raft)),

@@ -71,7 +71,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   {
     name: 'a leader runs a call before its first commit',
     file: `${HOST}/containment/containment.ts`,
-    find: "role === 'leader' && this.#settlement.readTerm === term",
+    find: "role === 'leader' && this.hasReadInherited",
     replace: "role === 'leader'",
     test,
     title: 'has inherited its verdict',
@@ -113,8 +113,8 @@ export const CONTAINMENT: readonly Mutation[] = [
   {
     name: 'a deposed leader settles a skipped call',
     file: `${HOST}/services/raft-message-service.ts`,
-    find: 'settled && message.term >= node.state.term',
-    replace: 'settled',
+    find: '!settled || message.term < node.state.term',
+    replace: '!settled',
     test,
     title: 'if it returns during a skip',
   },

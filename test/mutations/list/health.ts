@@ -11,7 +11,7 @@ export const HEALTH: readonly Mutation[] = [
     focus: 'sick',
     test,
     file,
-    find: 'node.isLeader && !this.#isHandingOver',
+    find: 'node.isElected && !this.#isHandingOver',
     replace: 'false',
   },
   {
@@ -21,13 +21,19 @@ export const HEALTH: readonly Mutation[] = [
     find: '(Math.max(...fastest) + settings.tickMs)',
     replace: 'settings.tickMs',
   },
-  { name: 'a sick node campaigns at once', test, file, find: 'raft.deferCampaigns(true);', replace: '' },
+  {
+    name: 'a sick node campaigns at once',
+    test,
+    file,
+    find: 'raft.deferCampaigns(this.#avoidsLeadership);',
+    replace: '',
+  },
   { name: 'a sick node recovers without a write', test, file, find: 'this.#disk.maybeProbe();', replace: '' },
   {
     name: 'a sick follower lets its group become quiescent',
     test,
     file,
-    find: 'peer.isSick && node.isLeader',
+    find: 'peer.isSick && node.isElected',
     replace: 'false',
   },
   {

@@ -5,6 +5,7 @@ import { backups } from './backups.js';
 import { barriers } from './barriers.js';
 import { containment } from './containment.js';
 import { deadLetters } from './dead-letters.js';
+import { divergence } from './divergence.js';
 import { elections } from './elections.js';
 import { wallets } from './entities.js';
 import { erasures } from './erasures.js';
@@ -57,6 +58,7 @@ export const FEATURES: readonly Feature[] = [
   messages,
   timers,
   containment,
+  divergence,
   deadLetters,
   events,
   namedSubscriptions,
