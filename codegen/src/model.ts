@@ -121,7 +121,7 @@ export interface CodeModel {
   readonly takesArguments: boolean;
   /** Like `Sources`, with absolute paths. */
   readonly sources: Sources;
-  /** The packages that can affect the state. */
+  /** The packages whose code the class uses, and such entry points of Decoraft, as in `decoraft/client`. */
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];

@@ -178,6 +178,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
   '@aws-sdk/credential-provider-node': ['storage'],
+  '@jridgewell/sourcemap-codec': ['project'],
   aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],

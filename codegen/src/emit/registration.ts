@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
 import { readSource } from '../read/fingerprint/modules.js';
-import { type Build, isBuiltIn, isReleased } from '../releases/plan.js';
+import { type Build, hasDraft, isBuiltIn, isReleased } from '../releases/plan.js';
 import { listEarlierServiceCalls } from '../releases/services.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
@@ -27,11 +27,17 @@ export function emitOperations(model: NamedClass, file: OutputFile, build: Build
   // A machine sends every error to its caller, a service only the declared ones.
   const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
   const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
-  const facts = build && [...emitFacts(build), ...emitProjectFacts(build, file, imports)];
+  const modules = build ? listDraftModules(build) : [];
+  const facts = build && [
+    ...emitFacts(build),
+    ...emitProjectFacts(build, file, imports),
+    ...emitDraftModules(modules),
+  ];
   const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
   return wrapLines([
     ...header(relativePath(file.path, sourcePath)),
     ...imports.emit(),
+    ...modules.map((specifier, at) => `import * as $$module${at} from ${quote(specifier)};`),
     '',
     ...(facts ? [`${start}, {`, ...indent(facts), '});'] : [`${start}${codes});`]),
     `export type ${name} = ${source};`,
@@ -76,6 +82,17 @@ function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports):
       sources: Object.fromEntries(sources),
     }),
   ];
+}
+
+/** Returns the keys of `MachineFacts.draftModules`. */
+function listDraftModules(build: Build): readonly string[] {
+  if (isReleased(build) || !hasDraft(build)) return [];
+  return [...build.model.code.packages].filter((name) => name.startsWith('decoraft/')).toSorted();
+}
+
+function emitDraftModules(specifiers: readonly string[]): readonly string[] {
+  const properties = specifiers.map((specifier, at) => `${quote(specifier)}: $$module${at}`);
+  return properties.length > 0 ? [`draftModules: { ${properties.join(', ')} },`] : [];
 }
 
 function emitProperties(object: object): readonly string[] {

@@ -1,7 +1,7 @@
 /** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
 import { getErrorMessage } from 'decoraft/internal/base';
-import { BUNDLE_PART, DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
-import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { DRAFTS_DIRECTORY, getLinesPath, isWorkflow } from 'decoraft/internal/protocol';
+import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
@@ -9,7 +9,7 @@ import { emitInputsComment, emitRelease } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
 import { writeFiles } from '../write-files.js';
 import { canRunEntries, listChanges } from './losses.js';
-import { type Build, findRelease, isBuiltIn, isReleased } from './plan.js';
+import { type Build, findRelease, hasDraft, isReleased } from './plan.js';
 import {
   createKeptCode,
   getDraftPath,
@@ -21,7 +21,8 @@ import {
   toReleaseFile,
 } from './release-file.js';
 import { retire } from './retired.js';
-import { listUnusedModules, planReleaseFiles } from './shared-modules.js';
+import { joinLines } from './script.js';
+import { listUnusedModules, parseCode, planReleaseFiles } from './shared-modules.js';
 
 /** A node needs only the drafts since its last snapshot, and takes one at each switch. */
 const MAX_DRAFTS = 1_000;
@@ -59,10 +60,12 @@ export function freeze(build: Build): KeptCode {
  * @returns An error message for each machine that the bundler refuses.
  */
 export function keepDrafts(builds: readonly Build[]): readonly string[] {
-  const bundled = builds.filter(({ code, model }) => BUNDLE_PART in code.fingerprint && !isBuiltIn(model));
+  const bundled = builds.filter(hasDraft);
   const errors = bundled.flatMap((build) => {
     try {
-      writeDraft(getDraftPath(build.root, build.code.id), freeze(build));
+      const draft = freeze(build);
+      writeDraft(getDraftPath(build.root, build.code.id), draft);
+      writeLines(build, draft);
       return [];
     } catch (thrown) {
       return [getErrorMessage(thrown)];
@@ -83,6 +86,17 @@ function writeDraft(path: string, { text }: KeptCode): void {
   writeFiles({ files, orphans: [] });
   // An unchanged file is not written again, but must count as used.
   utimesSync(`${path}.txt`, new Date(), new Date());
+}
+
+/** A release keeps its file when a comment moves the lines of its source, but breakpoints need the new lines. */
+function writeLines(build: Build, { text }: KeptCode): void {
+  const { code, lines, sources } = joinLines(parseCode(text).lines);
+  const file = {
+    path: `${build.root}/${getLinesPath(code)}`,
+    text: JSON.stringify({ lines: lines.join(' '), sources }),
+  };
+  // A draft has its own map, unless it shares its code with a release.
+  if (isReleased(build) || existsSync(file.path)) writeFiles({ files: [file], orphans: [] });
 }
 
 function removeOldDrafts(directory: string, limit: number): void {

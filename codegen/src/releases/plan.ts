@@ -174,6 +174,11 @@ export function isBuiltIn({ sourcePath }: NamedClass): boolean {
   return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
 }
 
+/** Whether the unreleased code of a machine runs from a bundle. */
+export function hasDraft({ code, model }: Build): boolean {
+  return BUNDLE_PART in code.fingerprint && !isBuiltIn(model);
+}
+
 /** Whether the last release has all code of a machine. In production, a node refuses any other build. */
 export function isReleased({ code, releases }: Build): boolean {
   return releases.at(-1)?.code.id === code.id;

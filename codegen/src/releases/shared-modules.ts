@@ -139,7 +139,7 @@ const toRangeKey = (keys: readonly string[], start: number): string =>
 /**
  * Finds the output of `emitMappedCode` in a file, with its offsets. A formatter may have changed the file.
  */
-function parseCode(text: string) {
+export function parseCode(text: string) {
   const findLiteral = (node: ts.Node): ts.ObjectLiteralExpression | undefined =>
     ts.isObjectLiteralExpression(node) && node.properties.some(isCodeProperty)
       ? node

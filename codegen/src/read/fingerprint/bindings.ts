@@ -76,7 +76,10 @@ export class Bindings {
   resolveImport(module: ts.StringLiteralLike, name: string, route?: Route): Binding {
     const specifier = module.text;
     const importer = module.getSourceFile();
-    if (isDecoraft(specifier, this.#isBuiltIn)) return { kind: 'decoraft', name };
+    if (isDecoraft(specifier, this.#isBuiltIn)) {
+      route?.packages.add(specifier);
+      return { kind: 'decoraft', name };
+    }
     if (isBuiltin(specifier)) return { kind: 'global', name: `${specifier.replace('node:', '')}.${name}` };
     route?.packages.add(getPackageName(specifier));
     route?.files.add(importer);

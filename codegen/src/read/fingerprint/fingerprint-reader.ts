@@ -81,12 +81,12 @@ export class FingerprintReader {
     const migrate = graph.close([...members.find('migrate'), ...members.find('migrateRows')]);
     const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
     const modules = units.flatMap((unit) => unit.modules);
-    const packages = new Set([
-      ...[...units, ...modules].flatMap((each) => [...each.packages]),
-      ...graph.bases.packages,
-    ]);
     const whole = closeClass(members, graph);
     const allUnits = [...units, ...whole.units];
+    const packages = new Set([
+      ...[...allUnits, ...modules].flatMap((each) => [...each.packages]),
+      ...graph.bases.packages,
+    ]);
     const files = new Set([
       ...members.classes.map((node) => node.getSourceFile()),
       ...allUnits.flatMap((unit) => [...unit.files]),

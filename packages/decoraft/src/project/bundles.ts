@@ -1,9 +1,15 @@
 /** Selects the code that runs for a class. `NODE_ENV` can make a node refuse that code, but never selects other code. */
 import { DecoraftError } from '../base/index.js';
 import { BUNDLE_PART, DRAFTS_DIRECTORY } from '../protocol/index.js';
-import type { BundledClass, ClassDefinition, Project } from '../state-machine/index.js';
+import {
+  type BundledClass,
+  type ClassDefinition,
+  type Project,
+  setLocalSources,
+} from '../state-machine/index.js';
 import { findDraft } from './drafts.js';
 import { requiresRelease } from './production.js';
+import { localSources } from './source-maps.js';
 import { assertGenerated } from './sources.js';
 
 /** For replicas whose log ends with the test, so that no later build needs their code. */
@@ -23,6 +29,7 @@ function loadBundle(definition: ClassDefinition): BundledClass | undefined {
   assertGenerated(definition);
   // A class without sources has a table that was written by hand, or is a bundled class already.
   if (isBuiltIn || !sources) return undefined;
+  setLocalSources(localSources);
   if (isReleased) return releases!.at(-1)!.load();
   if (table.code?.fingerprint[BUNDLE_PART] === undefined) return undefined;
   const draft = findDraft(definition, table.code.id);

@@ -84,13 +84,14 @@ export function findDraft(definition: ClassDefinition, id: string): BundledClass
   const drafts = draftsByClass.get(definition) ?? new Map<string, BundledClass>();
   draftsByClass.set(definition, drafts);
   const path = drafts.has(id) ? undefined : findProjectFile(definition, `${DRAFTS_DIRECTORY}/${id}.cjs`);
-  if (path !== undefined) drafts.set(id, load(path, toPath(origin)));
+  if (path !== undefined) drafts.set(id, load(path, definition));
   return drafts.get(id);
 }
 
-function load(filename: string, importer: string): BundledClass {
+function load(filename: string, { draftModules, origin }: ClassDefinition): BundledClass {
   const module = {} as { exports: { default: Release } };
-  const require = (name: string): unknown => OWN_MODULES.get(name) ?? createRequire(importer)(name);
+  const require = (name: string): unknown =>
+    OWN_MODULES.get(name) ?? draftModules?.[name] ?? createRequire(toPath(origin!))(name);
   compileFunction(readFileSync(filename, 'utf8'), ['module', 'require'], { filename })(module, require);
   return module.exports.default.load();
 }

@@ -9,6 +9,7 @@
  * - `compiled.ts` does the same for the output of `tsc`, by the builds that have run before.
  * - `production.ts` decides which classes must be released.
  * - `drafts.ts` loads code that was never released.
+ * - `source-maps.ts` leads stacks and debuggers from a bundle to its sources.
  */
 export { localProject, testProject } from './bundles.js';
 export { checkCompiledCode } from './compiled.js';

@@ -16,7 +16,7 @@ export function findNearest(directory: string, name: string): string | undefined
 
 /** Finds a file by its path from the lock. The generated files of a class, or its build, may lie elsewhere. */
 export function findProjectFile(
-  { origin = '', sources = {} }: ClassDefinition,
+  { origin = '', sources = {} }: Pick<ClassDefinition, 'origin' | 'sources'>,
   name: string,
 ): string | undefined {
   const generated = dirname(toPath(origin));

@@ -25,7 +25,14 @@ export {
   isTableIndexPart,
   toTableIndexPart,
 } from './fingerprint.js';
-export { DRAFTS_DIRECTORY, hashSource, LOCK_FILE_NAME, type Sources, stripTrivia } from './project-files.js';
+export {
+  DRAFTS_DIRECTORY,
+  getLinesPath,
+  hashSource,
+  LOCK_FILE_NAME,
+  type Sources,
+  stripTrivia,
+} from './project-files.js';
 export {
   CALL_INTERNAL,
   EDIT_VALUE,

@@ -6,6 +6,10 @@ export const LOCK_FILE_NAME = 'decoraft.lock.json';
 /** Next to the lock. Holds `ID.cjs` and `ID.txt` for each draft: code that was generated, but perhaps never released. */
 export const DRAFTS_DIRECTORY = '.decoraft/drafts';
 
+/** Returns the path from the lock of the file that has the current line map for the script of a release. */
+export const getLinesPath = (code: string): string =>
+  `${DRAFTS_DIRECTORY}/${stableHash(code).toString(16)}.lines.json`;
+
 /**
  * The origins of a fingerprint: {@link hashSource} of each file by its path, which is relative to the generated
  * file and starts with a dot, and the version of each installed package by its name.

@@ -7,7 +7,7 @@
  * Releases may share lines, such as those of a package. They share only text: each release runs its whole
  * script, and so has variables of its own.
  */
-import { stableHash } from '../../base/index.js';
+import { findCallerFile, stableHash } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { addScript } from './evaluations.js';
 import { loadInRealm, type RealmOptions } from '../realm/realm.js';
@@ -49,15 +49,39 @@ type ReleasedClass = abstract new (...args: never[]) => StateMachine;
 interface LinePart {
   /** The number of characters before the part. */
   readonly start: number;
-  /** Such as `src/account.machine.ts:7`. */
-  readonly place: string;
+  /** From the directory of the lock. */
+  readonly path: string;
+  /** Counts from 1. */
+  readonly line: number;
+}
+
+export type LineMap = Pick<MappedCode, 'lines' | 'sources'>;
+
+/** The port to the sources on this computer. `origin` is the path or URL of the file that contains a script. */
+export interface LocalSources {
+  /** Returns a newer map for exactly this code, because an edit of a comment moves lines without a release. */
+  findLines(origin: string, code: string): LineMap | undefined;
+  /** Returns the URL of a source map for debuggers; `undefined` if this computer lacks the sources. */
+  createSourceMap(origin: string, lines: readonly LinePart[][]): string | undefined;
+}
+
+interface LoadedScript {
+  readonly release: number;
+  readonly readParts: () => readonly LinePart[][];
+  parts?: readonly LinePart[][];
 }
 
 const PART = /(?:(\d+):)?(\d+)(?:@(\d+))?/g;
 const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
 
-/** The scripts that have run, by name. A map is parsed when a stack first needs it. */
-const loaded = new Map<string, { readonly script: ReleasedScript; parts?: readonly LinePart[][] }>();
+/** The scripts that have run, by name. A map is only kept once a stack has needed it. */
+const loaded = new Map<string, LoadedScript>();
+let localSources: LocalSources | undefined;
+
+/** Applies to the scripts that run from now on. It only affects stacks and debuggers. */
+export function setLocalSources(sources: LocalSources): void {
+  localSources = sources;
+}
 
 /** Runs the modules of a release, and returns its class. Called by release files, not by users. */
 export function runScript(script: ReleasedScript): ReleasedClass {
@@ -67,13 +91,20 @@ export function runScript(script: ReleasedScript): ReleasedClass {
   const maps = [script, ...modules].flatMap(({ lines, sources }) => [sources.join(), lines]);
   // The ID would not do: two releases with the same ID may differ in their lines.
   const name = `decoraft-release-${release}-${stableHash([code, ...maps].join()).toString(16)}`;
-  loaded.set(name, { script });
+  const origin = findCallerFile(runScript) ?? '';
+  const moved = localSources?.findLines(origin, code);
+  const readParts = () => (moved ? parseLines(moved) : assembleLines(script, parseLines));
+  loaded.set(name, { release, readParts });
+  // The head of the function takes the first line.
+  const sourceMap = localSources?.createSourceMap(origin, [[], ...readParts()]);
+  // Debuggers accept `//@`. Node.js would also rewrite stacks after `//#`, which then lack the release's number.
+  const comments = `//# sourceURL=${name}${sourceMap ? `\n//@ sourceMappingURL=${sourceMap}` : ''}`;
   let run: ((...globals: unknown[]) => (...values: unknown[]) => ReleasedClass) | undefined;
   const load = (globals: object, values: object): ReleasedClass => {
     // The globals have a function of their own, because the code may declare the same names.
     const head = `((${Object.keys(globals).join()}) => function (${Object.keys(values).join()}) { 'use strict';`;
     // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
-    run ??= globalThis.eval(`${head}\n${code}\n})\n//# sourceURL=${name}`);
+    run ??= globalThis.eval(`${head}\n${code}\n})\n${comments}`);
     return run!(...Object.values(globals))(...Object.values(values));
   };
   const hasLibraries = [script, ...modules].some(({ sources }) => sources.some(isLibrary));
@@ -102,22 +133,23 @@ export function isLibraryRunning(): boolean {
 
 /**
  * Rewrites the frames of loaded releases, as in `at Account.pay (src/account.machine.ts:7) [release 2]`. The
- * line is that of the source when the release was written. All other text stays as it is.
+ * line is that of the source when the generator last saw this code. All other text stays as it is.
  */
 export function toSourceStack(stack: string): string {
   return stack.replaceAll(FRAME, (frame, name: string, line: string, column: string, end: string) => {
     const place = findPlace(name, line, column);
-    return place ? `${place}${end} [release ${loaded.get(name)!.script.release}]` : frame;
+    return place ? `${place}${end} [release ${loaded.get(name)!.release}]` : frame;
   });
 }
 
-/** Returns the {@link LinePart.place} of a frame in the script with this name. */
+/** Returns the source of a frame in the script with this name, such as `src/account.machine.ts:7`. */
 function findPlace(name: string, line: string, column: string): string | undefined {
   const known = loaded.get(name);
   if (!known) return undefined;
-  known.parts ??= assembleLines(known.script, parseLines);
+  known.parts ??= known.readParts();
   // Stacks count from 1, and the head of the function takes the first line.
-  return known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column))?.place;
+  const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
+  return part && `${part.path}:${part.line}`;
 }
 
 /** Returns an item for each line of the whole script, including the shared lines. */
@@ -138,13 +170,13 @@ function assembleLines<Line>(
   return [...pieces, own.slice(next)].flat();
 }
 
-function parseLines({ lines, sources }: MappedCode): readonly LinePart[][] {
+function parseLines({ lines, sources }: LineMap): readonly LinePart[][] {
   const entries = lines.trim().split(/\s+/);
   let path = sources[0];
   return entries.map((entry) =>
     Array.from(entry.matchAll(PART), ([, source, line, start = '0']) => {
       if (source !== undefined) path = sources[Number(source)];
-      return { start: Number(start), place: `${path}:${line}` };
+      return { start: Number(start), path: path!, line: Number(line) };
     }),
   );
 }

@@ -43,6 +43,8 @@ export interface MachineFacts {
   readonly earlierServiceCalls?: Readonly<Record<string, number>>;
   /** Whether the class is part of Decoraft, so that it runs from its package, and not from a bundle. */
   readonly isBuiltIn?: boolean;
+  /** The further entry points of Decoraft that the draft uses, so that it shares their copy with the program. */
+  readonly draftModules?: Readonly<Record<string, object>>;
   readonly sources?: Sources;
 }
 
