@@ -1,4 +1,5 @@
 import { ACCEPTED_WORK } from './list/accepted-work.js';
+import { BUNDLES } from './list/bundles.js';
 import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
 import { CONNECTIONS } from './list/connections.js';
@@ -34,6 +35,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT,
   ...SPLITS,
   ...ROLLBACKS,
+  ...BUNDLES,
   ...ERASURES,
   ...HEALTH,
   ...TABLES,

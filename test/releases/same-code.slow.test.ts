@@ -148,3 +148,26 @@ it('the helper of a new query changes neither earlier entries nor earlier runs',
   project.replace('src/helper.ts', '10', '20');
   expect(await project.decoraft('release')).toContain('Meter: release 3');
 });
+
+it('a new query works as soon as the last member has it', async () => {
+  let program = await create('generate');
+  const cluster = await VirtualCluster.start({}, { machines: () => ({ meter: new program.Meter() }) });
+  onTestFinished(() => cluster.close());
+  project.replace(FILE, '@qry show', '@qry one(): number { return 1; } @qry show');
+  await project.decoraft('generate');
+  program = await load();
+  for (const id of ['a', 'b']) {
+    await cluster.closeNode(id);
+    await cluster.startNode(id);
+    await cluster.pass(2_000, 50);
+  }
+  await cluster.leadBy('a');
+  const meter = call(await cluster.connect(), 'meter');
+  await expect(cluster.during(meter.read('one'))).rejects.toMatchObject({ code: 'Unimplemented' });
+  // By now, the leader only queries the members every few seconds.
+  await cluster.pass(9_000, 50);
+  await cluster.closeNode('c');
+  await cluster.startNode('c');
+  await cluster.pass(500, 50);
+  expect(await cluster.during(meter.read('one'))).toBe(1);
+});

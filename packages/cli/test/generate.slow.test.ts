@@ -161,6 +161,11 @@ describe('decoraft generate --check', () => {
     workspace.remove('b.machine.ts');
     workspace.remove('generated/operations.ts');
     const before = workspace.list('generated');
+    const expectChanges = (lines: Record<number, string>) =>
+      Object.entries(lines).flatMap(([line, text]) => [
+        `    line ${line}:`,
+        ...Array(2).fill(expect.stringContaining(text)),
+      ]);
     const { code, output, errors } = await workspace.run('generate', '--check');
     expect({ code, output }).toEqual({ code: 1, output: '' });
     expect(errors.split('\n')).toEqual([
@@ -169,15 +174,13 @@ describe('decoraft generate --check', () => {
       expect.stringContaining('"signature": "get(): string"'),
       ...Array.from({ length: 5 }, () => expect.stringMatching(/^ {4}- /)),
       expect.stringContaining('"signature": "get(): number"'),
-      '    line 37:',
-      ...Array(2).fill(expect.stringContaining('"queries"')),
+      ...expectChanges({ 33: '"id"', 37: '"bundle"', 39: '"queries"' }),
       'generated/a.client.ts: differs',
       '    line 12:',
       '    -   get(): Promise<string> {',
       '    +   get(): Promise<number> {',
       'generated/a.operations.ts: differs',
-      '    line 16:',
-      ...Array(2).fill(expect.stringContaining('../a.machine.ts')),
+      ...expectChanges({ 9: 'id:', 13: 'bundle:', 17: '../a.machine.ts' }),
       'generated/a.table.ts: differs',
       expect.stringMatching(/^ {4}line \d+:$/),
       '    - qry get(): string',

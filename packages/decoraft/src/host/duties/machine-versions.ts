@@ -193,6 +193,33 @@ export class MachineUpgradeCoordinator implements Duty {
     return this.#firstRounds?.promise;
   }
 
+  /**
+   * Lets a leader try to switch before it answers queries, so that a new query works directly after a deployment.
+   * Returns `undefined` if they need not wait. Never rejects.
+   *
+   * @throws DecoraftError `NoLeader` for a new query during an election.
+   */
+  switchForQueries(node: RaftNode, queries: readonly Call[]): Promise<void> | undefined {
+    const maySwitch = node.isLeader
+      ? this.whenSwitched !== undefined || this.#waiting.length > 0
+      : !node.state.leader;
+    if (!maySwitch) return undefined;
+    const { machines } = node.replica;
+    for (const { machine, operation } of queries) {
+      const found = machines.find(machines.translateId(machine));
+      if (!found || found.active === found.newest) continue;
+      if (this.whenSwitched) return this.whenSwitched;
+      const isNew = found.newest.operations.has(operation) && !found.active.operations.has(operation);
+      if (!isNew || machines.activations.isHeld) continue;
+      if (node.isLeader) return this.trySwitch(node);
+      throw createRefusal(
+        'NoLeader',
+        `no leader has switched ${found.name} to the release with this query yet; retry`,
+      );
+    }
+    return undefined;
+  }
+
   #admitCommands(): void {
     this.#firstRounds?.resolve();
     this.#firstRounds = undefined;

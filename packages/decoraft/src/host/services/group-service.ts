@@ -90,7 +90,7 @@ export class GroupService implements Service {
     this.#host = host;
     this.#duties = duties;
     this.messages = new RaftMessageService(host);
-    this.#queries = new QueryService(host, settings);
+    this.#queries = new QueryService(host, settings, upgrades);
     const sequencer = new SessionSequencer();
     const repairs = new RepairService(host);
     const checks = listCommandChecks({

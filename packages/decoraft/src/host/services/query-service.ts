@@ -12,6 +12,7 @@ import {
 import type { CallContext } from '../../rpc/index.js';
 import { createNewCallCheck, measure } from '../common/access.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
+import type { MachineUpgradeCoordinator } from '../duties/machine-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { ReadCaller } from '../node/linearizable-reads.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -34,9 +35,11 @@ export interface ReadCounts extends Readonly<Record<Consistency, number>> {
 export class QueryService {
   readonly #host: GroupHost;
   readonly #settings: HostSettings;
+  readonly #upgrades: MachineUpgradeCoordinator;
   readonly #counts = { local: 0, session: 0, lease: 0, linearizable: 0, behind: 0 };
 
-  constructor(host: GroupHost, settings: HostSettings) {
+  constructor(host: GroupHost, settings: HostSettings, upgrades: MachineUpgradeCoordinator) {
+    this.#upgrades = upgrades;
     this.#host = host;
     this.#settings = settings;
   }
@@ -109,6 +112,13 @@ export class QueryService {
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
   waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+    const switched =
+      request.consistency === 'local' ? undefined : this.#upgrades.switchForQueries(node, request.calls);
+    if (switched) return switched.then(() => this.#waitForEntries(node, request, call));
+    return this.#waitForEntries(node, request, call);
+  }
+
+  #waitForEntries(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
     assertSameCluster(node, request);
     node.verification.assertUsable();
     // Until its first snapshot, a new replica of a part looks like a whole group without entities.
