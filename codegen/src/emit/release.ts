@@ -1,3 +1,4 @@
+import { BUNDLE_PART, isWorkflow } from 'decoraft/internal/protocol';
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
@@ -37,7 +38,9 @@ export function emitRelease(build: Build, bundle: Bundle): string {
     );
   const locateLayer = (layer: string): string =>
     locate(isAbsolute(runtime) ? `../${layer}/index.js` : runtime);
-  const script = toScript(bundle);
+  // Code without that part is recovered for a log of 1.0.0-rc.2, in which such runs have completed.
+  const tracksGenerators = isWorkflow(build) && BUNDLE_PART in code.fingerprint;
+  const script = toScript(bundle, tracksGenerators);
   // Other modules are optional ones that the bundler has not found.
   const required = bundle.required.filter((name) => isBuiltin(name) || isDecoraft(name, false));
   const statements = [

@@ -5,6 +5,7 @@
 import { ts } from 'ts-morph';
 import { type Bundle, RELEASE, type SourceLine } from '../bundler.js';
 import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
+import { planTracking } from './generators.js';
 
 export interface Script extends MappedCode {
   /** The statements that must stay at the top level of the release. */
@@ -25,16 +26,22 @@ export interface Line {
   readonly parts: readonly (SourceLine & { readonly column: number })[];
 }
 
-export function toScript(bundle: Bundle): Script {
+/** @param tracksGenerators True for a workflow: see `generators.ts`. */
+export function toScript(bundle: Bundle, tracksGenerators = false): Script {
   const file = ts.createSourceFile('bundle.js', bundle.text, ts.ScriptTarget.Latest, true);
   const imports = file.statements.filter(ts.isImportDeclaration);
   const exported = file.statements.find(ts.isExportDeclaration)!;
   const className = (exported.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
-  const insertions = planGuards(file.statements.filter((node) => !isBundlerHelper(node, bundle)));
+  const guards = planGuards(file.statements.filter((node) => !isBundlerHelper(node, bundle)));
+  const tracking = planTracking(tracksGenerators ? file.statements : []);
+  const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(
+    (one, other) => one.position - other.position,
+  );
+  const removed = new Set([...findNeedlessNaming(file), ...tracking.omitted]);
   // The bundler gives each of these statements lines of its own.
   const moved = [...imports, exported].map((node) => ({ start: node.getStart(), end: node.end }));
   const starts = file.getLineStarts();
-  const body = readLines(file, bundle, insertions).filter(
+  const body = readLines(file, bundle, insertions, removed).filter(
     (_, at) => !moved.some(({ end, start }) => starts[at]! >= start && starts[at]! < end),
   );
   const omitted = imports.filter(isReleaseImport).flatMap(listImportedNames);
@@ -65,9 +72,13 @@ function isBundlerHelper(node: ts.Statement, bundle: Bundle): boolean {
 }
 
 /** Returns the lines of a bundle with the insertions. Inserted text has the source of the token before it. */
-function readLines(file: ts.SourceFile, bundle: Bundle, insertions: readonly Insertion[]): readonly Line[] {
+function readLines(
+  file: ts.SourceFile,
+  bundle: Bundle,
+  insertions: readonly Insertion[],
+  omitted: ReadonlySet<number>,
+): readonly Line[] {
   const pending = insertions.toReversed();
-  const omitted = findNeedlessNaming(file);
   return file.getLineStarts().map((start, at, starts) => {
     const parts: Line['parts'][number][] = [];
     let text = '';

@@ -103,4 +103,20 @@ export const WORKFLOWS: readonly Mutation[] = [
     find: 'playback.mismatch === undefined',
     replace: 'true',
   },
+  {
+    name: 'a generator outside of the class is not followed',
+    file: 'packages/decoraft/src/state-machine/features/workflows/step-ledger.ts',
+    find: 'this.add(generator);',
+    replace: '',
+    test: 'test/workflows/helpers.slow.test.ts',
+    title: 'pauses a run that never starts',
+  },
+  {
+    name: 'a loop may swallow a step',
+    file: 'packages/decoraft/src/state-machine/features/workflows/step-ledger.ts',
+    find: 'if (this.#refusesLostSteps) this.#lost.add(request);',
+    replace: '',
+    test: 'test/workflows/helpers.slow.test.ts',
+    title: 'pauses a run that iterates',
+  },
 ];

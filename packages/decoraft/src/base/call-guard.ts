@@ -32,6 +32,10 @@ export interface CallGuard {
   fault: Error | undefined;
   /** Sets {@link fault}, and throws it. */
   stop(): never;
+  /** The release of a workflow passes each new generator that may have steps through this function. */
+  track(generator: Generator): Generator;
+  /** Set while the code of a workflow runs. The node resets it after each call. */
+  onGenerator: ((generator: Generator) => void) | undefined;
 }
 
 /** A small integer, which V8 compares faster than `Infinity`. */
@@ -45,6 +49,11 @@ export const callGuard: CallGuard = {
   maxDepth: UNLIMITED_DEPTH,
   signal: /* @__PURE__ */ new Int32Array(1),
   fault: undefined,
+  onGenerator: undefined,
+  track(generator) {
+    callGuard.onGenerator?.(generator);
+    return generator;
+  },
   stop() {
     const isTooDeep = callGuard.depth > callGuard.maxDepth;
     callGuard.fault ??= isTooDeep ? new RangeError(TOO_DEEP) : new Error('the call was stopped');

@@ -149,6 +149,7 @@ export function detectFault<Value>(body: () => Value, limits?: Interrupter): Run
     result = { kind: 'threw', thrown };
   }
   isDetecting = false;
+  callGuard.onGenerator = undefined;
   setLimits(undefined);
   return takeFault() ?? result;
 }

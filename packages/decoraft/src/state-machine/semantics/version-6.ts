@@ -203,6 +203,8 @@ export const VERSION_6 = {
     smallValueBytes: 4 * KIB,
     /** The most parts of one `all` or `race` that run at once. */
     maxRunningParts: 1_000,
+    /** Whether a run pauses if its code has iterated over a step, instead of running it with `yield*`. */
+    refusesLostSteps: false,
     /** The bounds of the pause after which a run looks for a missing machine or command again. */
     minRetryMs: 100,
     maxRetryMs: HOUR_MS,

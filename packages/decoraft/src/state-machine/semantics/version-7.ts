@@ -8,4 +8,5 @@ export const VERSION_7: typeof VERSION_6 = {
   ...VERSION_6,
   version: 7,
   commands: { ...VERSION_6.commands, hasDigests: true },
+  workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
 };

@@ -193,7 +193,7 @@ export class Replay {
   }
 
   #runMasked(branch: Branch, input: Completion): Request | Completion {
-    const next = this.#revealed.run(() => this.#runCode(branch, input));
+    const next = this.#revealed.run(() => this.#ledger.followGenerators(() => this.#runCode(branch, input)));
     // The error of a step in doubt is recognised by its identity, which a masked copy would lose.
     if (next.kind !== 'threw' || this.#unknownSteps.has(next.error)) return next;
     return { kind: 'threw', error: this.#revealed.maskError(next.error) };
@@ -211,6 +211,7 @@ export class Replay {
       if (done) return { kind: 'returned', value };
       if (!value || value !== ledger.yielded)
         ledger.refuse('a workflow must run its steps with `yield*`, not with `yield`');
+      ledger.receive(value);
       if (value.kind === 'continue' && (scope.parent || undoes))
         ledger.refuse('continueAsNew cannot run within all, race or an undo');
       if (undoes && 'undo' in value) ledger.refuse('a step of an undo cannot have an undo itself');

@@ -41,7 +41,7 @@ class SingleStep {
 
   *[Symbol.iterator](): Steps<unknown> {
     this.#ledger.use(this.asSteps);
-    this.#ledger.yielded = this.request;
+    this.#ledger.offer(this.request);
     return yield this.request;
   }
 
@@ -58,13 +58,14 @@ class SingleStep {
 
 /** Creates the steps of one replay. Each method throws a `Mistake` for an invalid argument. */
 export class StepFactory {
-  readonly ledger: StepLedger = new StepLedger();
+  readonly ledger: StepLedger;
   readonly #codec: ValueCodec;
   readonly #semantics: Semantics;
   /** Whether each request records the line that has created it. That is slow. */
   readonly #isTracing: boolean;
 
   constructor(codec: ValueCodec, semantics: Semantics, isTracing: boolean) {
+    this.ledger = new StepLedger(semantics.workflows.refusesLostSteps);
     this.#codec = codec;
     this.#semantics = semantics;
     this.#isTracing = isTracing;

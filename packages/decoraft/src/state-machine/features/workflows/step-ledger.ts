@@ -2,8 +2,10 @@
  * Makes sure that each step runs exactly once. A promise runs without `await`, and a second `await` returns
  * its result again. A generator would silently do nothing in both cases, so both are mistakes here.
  */
-import { DecoraftError } from '../../../base/index.js';
+import { callGuard, DecoraftError } from '../../../base/index.js';
 import type { Request, Steps } from './steps.js';
+
+const RUNS_ONCE = 'a step runs only once; to repeat it, call its method again';
 
 /** A wrong use of the step methods. Its message is the same on all replicas. */
 export class Mistake extends DecoraftError {
@@ -23,6 +25,48 @@ export class StepLedger {
   readonly #used = new Set<Steps<unknown>>();
   /** The steps that have not run, with the branch that has created each. */
   readonly #unused = new Map<Steps<unknown>, object | undefined>();
+  /** The requests that have not reached the replay, because a loop or a spread has taken them. */
+  readonly #lost = new Set<Request>();
+  readonly #refusesLostSteps: boolean;
+
+  constructor(refusesLostSteps: boolean) {
+    this.#refusesLostSteps = refusesLostSteps;
+  }
+
+  /** Runs code of the workflow, and follows the generators that its release reports meanwhile. */
+  followGenerators<Result>(code: () => Result): Result {
+    callGuard.onGenerator = (generator) => this.#follow(generator as Steps<unknown>);
+    try {
+      return code();
+    } finally {
+      callGuard.onGenerator = undefined;
+    }
+  }
+
+  /** Such a generator may be an ordinary one, which code can read in any way. It runs only once if it has a step. */
+  #follow(generator: Steps<unknown>): void {
+    const next = generator.next.bind(generator);
+    let hasSteps = false;
+    this.add(generator);
+    generator.next = (input) => {
+      this.#unused.delete(generator);
+      const result = next(input);
+      hasSteps ||= this.yielded !== undefined && result.value === this.yielded;
+      return result;
+    };
+    generator[Symbol.iterator] = () => (hasSteps ? this.refuse(RUNS_ONCE) : generator);
+  }
+
+  /** Must be called when a step yields its request. */
+  offer(request: Request): void {
+    this.yielded = request;
+    if (this.#refusesLostSteps) this.#lost.add(request);
+  }
+
+  /** Must be called when that request reaches the replay. */
+  receive(request: Request): void {
+    this.#lost.delete(request);
+  }
 
   refuse(message: string): never {
     const mistake = new Mistake(message);
@@ -35,7 +79,7 @@ export class StepLedger {
   }
 
   use(steps: Steps<unknown>): void {
-    if (this.#used.has(steps)) this.refuse('a step runs only once; to repeat it, call its method again');
+    if (this.#used.has(steps)) this.refuse(RUNS_ONCE);
     this.#used.add(steps);
     this.#unused.delete(steps);
   }
@@ -53,11 +97,13 @@ export class StepLedger {
   /** Excuses all steps, because the code that has created them will not continue. */
   reset(): void {
     this.#unused.clear();
+    this.#lost.clear();
     this.mistake = undefined;
   }
 
   /** Refuses the end of a workflow that has left a step without `yield*`. */
   assertAllUsed(): void {
+    for (const request of this.#lost) this.#refuseUnused(request);
     for (const steps of this.#unused.keys()) {
       // A generator method need not have steps. Starting it shows whether it has, and causes no effect.
       this.yielded = undefined;
