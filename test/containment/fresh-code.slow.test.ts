@@ -68,7 +68,7 @@ export class Derived extends Bill {
 
 export class Saved extends Bill {
   private money = new Money(0);
-  override snapshot(): number { return this.money.amount; }
+  override snapshot(): number { return this.money.round(); }
   override restore(amount: number): void { this.keep(amount); }
   protected override keep(amount: number): void { this.money = new Money(amount); }
   protected override getMoney(): Money { return this.money; }

@@ -18,6 +18,8 @@ class SlowCounter extends Counter {
     const isEndless = hanging === this;
     if (isEndless) hanging = undefined;
     yield this.current();
+    // With a smaller state, each command would run this method too.
+    yield new Uint8Array(20_000);
     if (isEndless) for (;;) yield new Uint8Array(32 * 1024);
   }
 

@@ -130,4 +130,20 @@ export const SNAPSHOTS: readonly Mutation[] = [
     find: ' - checker.countReportsAfter(index)',
     replace: '',
   },
+  {
+    name: 'a command does not test the own snapshot',
+    file: 'packages/decoraft/src/state-machine/replica/calls/run-command.ts',
+    find: 'this.#options.ownSnapshots.verify(machine);',
+    replace: '',
+    test: 'test/releases/own-snapshot.slow.test.ts',
+    title: 'refuses a command',
+  },
+  {
+    name: 'a switch needs the old snapshot',
+    file: 'packages/decoraft/src/state-machine/replica/machines/upgrades.ts',
+    find: 'index, encodeWithClass)',
+    replace: 'index)',
+    test: 'test/releases/own-snapshot.slow.test.ts',
+    title: 'a corrected release',
+  },
 ];

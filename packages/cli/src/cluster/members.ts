@@ -3,7 +3,7 @@ import { DecoraftError } from 'decoraft/client';
 import type { GroupMember } from 'decoraft/internal/service/client';
 import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
-import type { BackupState, GroupInfo } from 'decoraft/internal/protocol';
+import { FAILING_SNAPSHOTS, type BackupState, type GroupInfo } from 'decoraft/internal/protocol';
 import type { ClusterAdmin, ClusterSurvey } from 'decoraft/server';
 import { formatNumber, formatTable } from '../output.js';
 import { EXIT } from '../command.js';
@@ -21,7 +21,7 @@ export const statusCommand = defineClusterCommand({
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
     'responds, follows the same leader and has its state, the group waits for no decision on a call, and every placed ' +
-    'group has a leader.',
+    'group has a leader. Also exits with 1 while snapshots fail.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
     const survey = await admin.survey();
@@ -29,7 +29,9 @@ export const statusCommand = defineClusterCommand({
     const problems = listProblems(survey.view);
     const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
     const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
-    const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
+    const healthy =
+      status.healthy &&
+      !placement?.groups.some((group) => !group.leader || group.problems.includes(FAILING_SNAPSHOTS));
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
     const all = { ...status, backup: status.backup && includeGroups(status.backup, placement?.groups ?? []) };
     const ailing = placement?.groups.filter((group) => !group.leader || group.problems.length > 0) ?? [];
@@ -192,6 +194,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
       term: info?.term ?? null,
       appliedIndex: info?.appliedIndex ?? null,
       behind: info ? Math.max(0, view.commitIndex - info.appliedIndex) : null,
+      snapshotsFail: info?.hasFailingSnapshots ?? false,
       sick: info?.isSick ?? false,
       divergence: info?.divergence ?? null,
       waiting: info?.waiting ?? [],
@@ -203,7 +206,10 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     view.role === 'leader' && leader === view.id && !sick && divergence?.isResolved !== false;
   const working = voters.filter(isWorking);
   return {
-    healthy: view.role === 'leader' && !view.undecided && members.every(isWorking),
+    healthy:
+      view.role === 'leader' &&
+      !view.undecided &&
+      members.every((each) => isWorking(each) && !each.snapshotsFail),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
     failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
@@ -254,6 +260,7 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   if (leader && failureTolerance === 0)
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
+  const unsavedIds = members.filter(({ snapshotsFail }) => snapshotsFail).map(({ id }) => id);
   const sickIds = members.filter(({ sick }) => sick).map(({ id }) => id);
   const divergedIds = members
     .filter(({ divergence }) => divergence?.isResolved === false)
@@ -278,6 +285,8 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
     lines.push(
       `Degraded: the disk of ${sickIds.join(' and ')} is full or slow. Repair it, or replace the node.`,
     );
+  else if (leader && unsavedIds.length > 0)
+    lines.push(`Degraded: on ${unsavedIds.join(' and ')}, ${FAILING_SNAPSHOTS}.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
   return lines;

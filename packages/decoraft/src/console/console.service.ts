@@ -2,6 +2,7 @@ import { compareText, DecoraftError, describeWait, withTimeout } from '../base/i
 import { DASHBOARD_SERVICE, findDashboard } from '../dashboard/index.js';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
 import {
+  FAILING_SNAPSHOTS,
   type BackupState,
   type Call,
   type EditableValue,
@@ -344,6 +345,7 @@ export function findProblems(group: ConsoleGroup, backup: BackupState | undefine
   if (divergence?.isResolved) problems.push(`this replica had diverged: ${divergence.description}`);
   else if (!divergence && meters.hasDiverged)
     problems.push('replicas have diverged; see the log of this node');
+  if (group.node?.snapshots.isFailing) problems.push(FAILING_SNAPSHOTS);
   problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
   problems.push(...group.replica.indexes.describeProblems());
   problems.push(...group.replica.tables.describeFailed());

@@ -421,6 +421,8 @@ export interface GroupInfo {
   readonly removedMachines: readonly { readonly name: string; readonly hasRows: boolean }[];
   /** Whether a snapshot covers the last switch or removal, so that a restart needs only the active code. */
   readonly isSwitchSaved: boolean;
+  /** Set if the last snapshot of this node has failed, so that its log grows. The node has logged the reason. */
+  readonly hasFailingSnapshots?: boolean;
   readonly areUpgradesHeld: boolean;
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;
@@ -661,3 +663,6 @@ function parseBytes(text: unknown): Uint8Array {
 function createTokenError(what: string, cause?: unknown): DecoraftError {
   return new DecoraftError('InvalidArgument', `the read token ${what}`, { cause });
 }
+
+/** The problem of a group with `GroupInfo.hasFailingSnapshots`. `decoraft status` looks for this text in placed groups. */
+export const FAILING_SNAPSHOTS = 'snapshots fail, so the log grows; the log of the node has the reason';

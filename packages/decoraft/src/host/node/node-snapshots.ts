@@ -54,6 +54,11 @@ export class NodeSnapshots {
     return this.#options.scheduler.hasRequiredCoverage;
   }
 
+  /** See `SnapshotScheduler.isFailing`. */
+  get isFailing(): boolean {
+    return this.#options.scheduler.isFailing;
+  }
+
   get isTaking(): boolean {
     return this.#options.scheduler.isTaking;
   }

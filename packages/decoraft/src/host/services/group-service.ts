@@ -239,6 +239,7 @@ export class GroupService implements Service {
       removedMachines: node.replica.removals.all
         .filter(({ isReusable }) => !isReusable)
         .map(({ machine, name }) => ({ name, hasRows: node.replica.rows.hidden.has(machine) })),
+      ...(node.snapshots.isFailing && { hasFailingSnapshots: true }),
       isSwitchSaved: node.snapshots.hasRequiredCoverage,
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,

@@ -1,4 +1,4 @@
-import { type Clock, DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
+import { type Clock, DecoraftError, getErrorMessage, hasCode, type Logger } from '../../base/index.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from '../common/group-state.js';
 import type { NodeView } from '../common/node-view.js';
 import { createSkippedError, type DivergenceChecker } from './divergence.js';
@@ -62,6 +62,8 @@ export class SnapshotScheduler {
   #cancelled = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
+  /** The index of the newest snapshot at the last failure. */
+  #failedAfterIndex: number | undefined;
   #renewedView: GroupStateView | undefined;
 
   constructor(options: SnapshotSchedulerOptions) {
@@ -81,6 +83,13 @@ export class SnapshotScheduler {
   /** Requires a snapshot at or after this entry, so that no restart replays the entries before it. */
   requireCoverage(index: number): void {
     this.#requiredIndex = Math.max(this.#requiredIndex, index);
+    // The entry may have corrected the code whose snapshot has failed.
+    this.#backoff.end();
+  }
+
+  /** Whether the state could not be encoded at the last attempt, and the log has no newer snapshot since. */
+  get isFailing(): boolean {
+    return this.#failedAfterIndex === getSnapshotIndex(this.#options.log);
   }
 
   get hasRequiredCoverage(): boolean {
@@ -166,7 +175,15 @@ export class SnapshotScheduler {
   }
 
   #start(view?: GroupStateView, turn?: Promise<void>): Promise<number> {
-    return (this.#taking ??= this.#take(view, turn).finally(() => this.#startNext()));
+    this.#taking ??= this.#take(view, turn)
+      .catch((error: unknown) => {
+        // A full disk has a report of its own, which ends when the disk has room.
+        if (!hasCode(error, 'Cancelled') && !hasCode(error, 'DiskFull'))
+          this.#failedAfterIndex = getSnapshotIndex(this.#options.log);
+        throw error;
+      })
+      .finally(() => this.#startNext());
+    return this.#taking;
   }
 
   #startNext(): void {
@@ -269,6 +286,7 @@ export class SnapshotScheduler {
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }
       this.#cost.snapshotEnded('saved');
+      this.#failedAfterIndex = undefined;
     } catch (thrown) {
       this.#cost.snapshotEnded('failed');
       throw thrown;

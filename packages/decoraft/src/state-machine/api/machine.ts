@@ -248,6 +248,9 @@ export abstract class StateMachine {
    * Returns the state to store in snapshots, instead of the fields. It can be any data that fields may hold.
    * Must not change anything, and must return equal states for equal histories. Requires {@link restore}.
    *
+   * Each command tests both methods on the state that it leaves, and fails with `InvalidArgument` or `Internal` if
+   * they do. A single machine stops that test when its encoded state exceeds 16 KiB, until its next release.
+   *
    * A generator, `*snapshot()`, streams the state: each yielded value is one chunk,
    * and commands continue while the snapshot is read. The body up to the first `yield` runs at the
    * moment of the snapshot. Take a stable view there, such as a copy of a Map's entries, and build all chunks

@@ -49,6 +49,7 @@ import { Subscriptions } from './events/subscriptions.js';
 import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './machines/instances.js';
 import { MachineRegistry } from './machines/machine-registry.js';
+import { OwnSnapshots } from './machines/own-snapshots.js';
 import { PinnedCode } from './machines/pinned-code.js';
 import { Reloader } from './machines/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
@@ -126,6 +127,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
   readonly indexes: EntityIndexes = new EntityIndexes(this);
+  readonly #ownSnapshots: OwnSnapshots = new OwnSnapshots(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows = new GroupRows();
@@ -138,6 +140,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.section,
     this.calls.section,
     this.tickets.section,
+    this.#ownSnapshots.section,
     this.digest.section,
   ];
 
@@ -199,6 +202,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.commands = new CommandRunner({
       ...common,
       pins: this.pins,
+      ownSnapshots: this.#ownSnapshots,
       timers,
       messages,
       quotas,
@@ -520,6 +524,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.calls.isSuspended = false;
     this.#time = time;
     machines.announce();
+    this.#ownSnapshots.restored();
     for (const feature of this.features.all) feature.restored?.();
     this.rows.assertHealthy();
   }
@@ -751,7 +756,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
     const semanticsBefore = this.semantics;
+    const { activations } = this.machines;
+    const tablesBefore = new Set(activations.all.map(({ machine }) => activations.of(machine)));
     yield* this.upgrades.activate(proposal, index, this.#time);
+    for (const machine of this.machines.active()) {
+      const hasChanged = this.semantics !== semanticsBefore || !tablesBefore.has(activations.of(machine.id));
+      if (hasChanged) yield* this.#ownSnapshots.examine(machine);
+    }
     // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
     if (this.semantics !== semanticsBefore) this.quotas.beginAllTurns();
     this.messages.wakeAll();

@@ -173,6 +173,14 @@ export const VERSION_6 = {
     fastSweep: { keysPerStep: 100, intervalMs: 20 },
   },
 
+  /** For single machines with their own `snapshot()`. */
+  ownSnapshots: {
+    /** Each command tests the hooks, until the encoded state exceeds this size. 0 for no tests. */
+    maxTestedBytes: 0,
+    /** Whether a switch uses the `snapshot()` of the new class if the old one fails. */
+    isCorrectable: false,
+  },
+
   indexes: {
     maxValueBytes: 1_000,
   },

@@ -7,6 +7,7 @@ import { VERSION_6 } from './version-6.js';
 export const VERSION_7: typeof VERSION_6 = {
   ...VERSION_6,
   version: 7,
+  ownSnapshots: { maxTestedBytes: 16_384, isCorrectable: true },
   commands: { ...VERSION_6.commands, hasDigests: true },
   workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
 };

@@ -54,6 +54,7 @@ import { demand, findObstacle } from './transient-errors.js';
 import { CallFailed, type UserCalls } from './user-calls.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { SeededSources } from '../../realm/sources.js';
+import type { OwnSnapshots } from '../machines/own-snapshots.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
@@ -79,6 +80,7 @@ export interface CommandRunnerOptions {
   readonly calls: UserCalls;
   readonly machines: MachineRegistry;
   readonly pins: CommandGroup['pins'];
+  readonly ownSnapshots: OwnSnapshots;
   readonly dispatcher: MachineDispatcher;
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
@@ -406,6 +408,7 @@ export class CommandRunner {
             )
           : this.#protectFields(method, args, run, observers, meter);
       if (!execution.isDestroyed) method.verify?.(tables);
+      this.#options.ownSnapshots.verify(machine);
       meter?.commit();
       tables?.commit();
       if (observers.digest) digestExecution(observers.digest, execution, timers);

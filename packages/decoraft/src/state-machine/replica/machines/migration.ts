@@ -25,6 +25,8 @@ export interface StoredFields {
   readonly deletedFields: readonly string[];
 }
 
+export type EncodeState = (before: RegisteredMachine, target: RegisteredMachine) => Uint8Array;
+
 export function createStep(step: Omit<MigrationStep, 'retyped'>): MigrationStep {
   const older = step.before.table.state;
   const newer = step.after.table.state;
@@ -63,15 +65,20 @@ export function migrateState(
   return { kind: 'state', state };
 }
 
-/** Returns the state of a single machine for another class. Throws like {@link migrateState}. */
+/**
+ * Returns the state of a single machine for another class. Throws like {@link migrateState}.
+ *
+ * @param encode Only called if the state cannot move as it is.
+ */
 export function takeState(
   before: RegisteredMachine,
   steps: readonly MigrationStep[],
   target: RegisteredMachine,
+  encode: EncodeState = encodeMachineState,
 ): DecodedState {
   const deletedFields = listDeletedFields(before);
   if (steps.length > 0 || before.instance.snapshot)
-    return migrateState({ state: encodeMachineState(before), deletedFields }, steps, target);
+    return migrateState({ state: encode(before, target), deletedFields }, steps, target);
   // No code changes these values, so they need no copy, whatever their size.
   const state = getFields(before);
   addInitialFields(state, target, deletedFields);

@@ -11,6 +11,7 @@ import { constructLike } from './definition.js';
 import { takeState } from './migration.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { replaceInstance } from './released-instance.js';
+import { encodeDiscarded } from './own-snapshots.js';
 
 export interface ReloadOptions {
   /** Whether the new instance takes the state of the old one. Otherwise it has the initial state. */
@@ -32,7 +33,7 @@ export function reloadInstance(machine: RegisteredMachine, { bindEvents, keepsSt
   const fresh = { ...machine, instance, inputs };
   bindEvents(fresh);
   if (keepsState) {
-    restoreMachineState(fresh, takeState(machine, [], fresh));
+    restoreMachineState(fresh, takeState(machine, [], fresh, encodeDiscarded));
     callRestoredHook(fresh);
     moveInitialRows(old, instance);
   }

@@ -19,6 +19,9 @@ import { markRollback, toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { isWithdrawn, ReleaseHistory } from './release-history.js';
 import { describeUpgrade } from './table-changes.js';
+import { encodeMachineState } from '../../state/machine-state.js';
+import type { EncodeState } from './migration.js';
+import { encodeWithClass, hasOwnSnapshot, trySnapshot } from './own-snapshots.js';
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;
@@ -97,7 +100,10 @@ export class Upgrades {
     const { calls, effects, features, live, subscriptions } = this.#options;
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
     for (const definition of this.#getApplicable(proposal)) {
-      effects.addEffects([yield* calls.step(() => this.#switch(definition, index))]);
+      let change = yield* calls.step(() => this.#switch(definition, index));
+      if (change.kind === 'migration-failed' && (yield* this.#needsNewSnapshot(definition)))
+        change = yield* calls.step(() => this.#switch(definition, index, encodeWithClass));
+      effects.addEffects([change]);
       live.invalidateAll();
     }
     const { maxKept } = this.#machines.activations.semantics.releases;
@@ -137,7 +143,24 @@ export class Upgrades {
     return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
   }
 
-  #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {
+  /** Whether the active `snapshot()` of a single machine fails, and that of the new class may take its place. */
+  *#needsNewSnapshot(definition: MachineDefinition): PausableWork<boolean> {
+    const { activations } = this.#machines;
+    const { active } = this.#machines.find(definition.machine)!;
+    const table = toActivatedOperations(definition);
+    // A migration expects the format of the old `snapshot()`.
+    const hasSameFormat =
+      activations.of(active.id)?.activated.version === definition.version && !table.fields;
+    if (!activations.semantics.ownSnapshots.isCorrectable || !hasOwnSnapshot(active) || !hasSameFormat)
+      return false;
+    return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
+  }
+
+  #switch(
+    definition: MachineDefinition,
+    index: number,
+    encode?: EncodeState,
+  ): MachineUpgraded | MigrationFailed {
     const { activations } = this.#machines;
     const { machine: id, name, version: to } = definition;
     const machine = this.#machines.find(id)!;
@@ -146,7 +169,9 @@ export class Upgrades {
     const runnable = machine.select(table);
     const before = activations.of(id);
     const from = before?.activated.version;
-    const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };
+    // A verdict on the first attempt would also fail a second call with the same name.
+    const method = encode ? `the corrected snapshot of ${name}` : `the migration of ${name}`;
+    const migration = { machine: runnable, method, isLarge: true };
     try {
       instances.beforeSwitch(runnable !== machine.active);
       const isReused = !before && this.#machines.removals.has(id);
@@ -154,7 +179,7 @@ export class Upgrades {
         this.#options.calls.runLogged(migration, () => machine.restart(runnable, table));
       // Instances with keys migrate one by one, later.
       else if (from === undefined || instances.keys) machine.become(runnable, table);
-      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
+      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table, encode));
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);
@@ -162,6 +187,7 @@ export class Upgrades {
       const { release } = table;
       return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, release, code, message };
     }
+    this.#faulty.delete(id);
     activations.activate(table);
     // The state comes from a constructor or a migration, which have no undo log.
     const digest = this.#options.calls.digest.running;

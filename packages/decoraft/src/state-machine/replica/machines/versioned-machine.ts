@@ -38,7 +38,7 @@ import {
   listFields,
   type RunnableVersion,
 } from './machine-versions.js';
-import { createStep, takeState } from './migration.js';
+import { createStep, type EncodeState, takeState } from './migration.js';
 import {
   createMismatch,
   createMissingCodeError,
@@ -57,6 +57,7 @@ import {
   isDiscarded,
 } from '../../state/evaluations.js';
 import { reloadInstance, type ReloadOptions } from './reload.js';
+import { forgetTestedState } from './own-snapshots.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
@@ -160,6 +161,7 @@ export class VersionedMachine {
    */
   become(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
     updatePendingFields(runnable, table);
+    forgetTestedState(this.#active);
     this.#active = runnable;
   }
 
@@ -168,13 +170,17 @@ export class VersionedMachine {
    *
    * @throws DecoraftError Like {@link takeState} and the hooks of the class; the active one is unchanged then.
    */
-  switchTo(runnable: RunnableVersion, table: ActivatedOperations): void {
+  switchTo(runnable: RunnableVersion, table: ActivatedOperations, encode?: EncodeState): void {
     const before = this.#active;
     if (before === runnable) return this.become(runnable, table);
     updatePendingFields(runnable, table);
-    restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
+    restoreMachineState(
+      runnable,
+      takeState(before, this.getMigrations(before.table, runnable), runnable, encode),
+    );
     callRestoredHook(runnable);
     this.#active = runnable;
+    forgetTestedState(before);
     withoutLimits(() => freeState(before));
   }
 
@@ -186,6 +192,7 @@ export class VersionedMachine {
   restart(runnable: RunnableVersion, table: ActivatedOperations): void {
     updatePendingFields(runnable, table);
     resetMachineState(runnable, runnable.initial);
+    forgetTestedState(this.#active);
     this.#active = runnable;
   }
 
