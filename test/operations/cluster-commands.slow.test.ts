@@ -188,7 +188,10 @@ it('shows the call for which a restarted node waits, only to administrators, and
   const first = await startOne(options);
   const token = await createToken({ secret, id: 'ada', roles: ['decoraft:backend'] });
   const client = await connect([first.address], { token, sessionTimeoutMs: 600_000 });
+  // As after a crash, neither an entry nor a snapshot follows the call.
+  vi.spyOn(first.raft.groupStatus.node!.verification, 'logDigest').mockReturnValue(undefined);
   await new CounterClient(client, 'counter', { timeoutMs: 60_000 }).add(13);
+  await first.raft.close({ handOver: false });
   await first.close();
   breakCounter();
   const { address, raft } = await startOne(options);

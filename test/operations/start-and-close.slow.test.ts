@@ -50,8 +50,10 @@ describe('an orderly close', () => {
     expect(cluster.machine('a').current()).toBe(1_000);
   });
 
-  it('takes no snapshot of a few entries', async () => {
-    const { save } = await start(5);
+  it('takes no snapshot if no call has run since the last one', async () => {
+    const { raft, save } = await start(5);
+    await cluster.during(raft.takeSnapshot());
+    save.mockClear();
     await cluster.closeNode('a');
     expect(save).not.toHaveBeenCalled();
   });

@@ -102,12 +102,10 @@ describe('decoraft replay', () => {
     );
     expect(code).toBe(1);
     const checked = await run('replay', 'backup', '--check');
-    const [, equal, different] = /state of counter .*after entry (\d+), but differs after entry (\d+)/.exec(
-      checked.errors,
-    )!;
-    expect(Number(/entry (\d+)/.exec(output)![1])).toSatisfy(
-      (index: number) => +equal! < index && index <= +different!,
+    expect(checked.errors).toContain(
+      `counter.add in ${/entry \d+/.exec(output)![0]} differed from its first run`,
     );
+    expect((await run('replay', 'backup', '--ignore-hashes')).output).toContain('add(1) → 32');
     expect(checked.code).toBe(1);
   });
 

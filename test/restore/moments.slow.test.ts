@@ -239,7 +239,15 @@ describe('a restore changes nothing', () => {
     const { copy } = copyBackup();
     for (const key of recorded.bucket.keys(/^main.*\.snapshot$/).slice(1)) rmSync(join(copy, key));
     const options = { from: copy, ...createMachines(createCounter((value) => value + 1)) };
-    await expectRefusal(options, 'SchemaMismatch', /the state of counter .*differs after entry \d+/);
+    await expectRefusal(options, 'SchemaMismatch', /counter.add.* in entr.* differed from its first run/);
+    // No call sees this field, so only the hashes of the whole state differ.
+    const stray = createCounter((amount) => amount);
+    Object.defineProperty(stray, 'restored', { value: () => void Object.assign(stray, { stray: 1 }) });
+    await expectRefusal(
+      { from: copy, ...createMachines(stray) },
+      'SchemaMismatch',
+      /the state of counter .*differs after entry \d+/,
+    );
     await restore({ ...options, ignoresHashes: true });
   });
 

@@ -10,8 +10,8 @@ let cluster: VirtualCluster;
 beforeEach(async () => {
   cluster = await VirtualCluster.start();
   await cluster.until(
-    'all disks are known, and the machines agreed on',
-    () => cluster.node('a').appliedIndex > 5,
+    'all disks are known, the machines agreed on, and their digest logged',
+    () => cluster.node('a').appliedIndex > 6,
   );
 });
 
@@ -51,6 +51,8 @@ describe('a session', () => {
       isCut ? Promise.reject(new Error('cut off')) : cluster.network.dial(address, events, options);
     const client = await cluster.connect({ sessionTimeoutMs: 5_000, transport: { dial } });
     await cluster.during(new CounterClient(client, 'counter').add(1));
+    // The leader logs its digest.
+    await cluster.pass(200);
     const before = await lastIndex();
     isCut = true;
     for (const id of IDS) cluster.network.sever(cluster.address(id));

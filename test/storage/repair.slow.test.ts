@@ -88,7 +88,7 @@ it('two damaged nodes wait for the third, and keep their votes and the entries t
   await cluster.stopNode('c');
   await post('67');
   const { log } = cluster.node('a');
-  await cluster.closeNode('a', 'b');
+  for (const id of 'ab') await cluster.stopNode(id);
   for (const id of 'ab') DAMAGES['damaged rows'](id);
   await cluster.startNode('a');
   await cluster.pass(3_000);

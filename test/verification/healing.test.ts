@@ -4,6 +4,7 @@ import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { Workspace } from '../../packages/cli/test/command.js';
+import { findProblems } from '../../packages/decoraft/src/console/index.js';
 import { Bucket } from '../backup/bucket.js';
 import { useProductionMode } from '../support/production.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
@@ -93,6 +94,9 @@ describe('a call that differs', () => {
     await expectEverywhere([10, 20]);
     const description = `till.charge in entry ${index} differed from its first run`;
     expect(IDS.map(getDivergence)).toEqual([undefined, { index, description, isResolved: true }, undefined]);
+    expect(findProblems(cluster.node('a').groupStatus, undefined)).toEqual([
+      `node b had diverged: ${description}`,
+    ]);
     expect(await cluster.during(cluster.assembled('b').monitor.collectMetrics())).toContain(description);
   });
 

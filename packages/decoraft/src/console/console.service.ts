@@ -340,11 +340,9 @@ export function findProblems(group: ConsoleGroup, backup: BackupState | undefine
   const stop = group.failure ?? group.outOfService;
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
-  const divergence = group.node?.verification.divergence;
-  // A divergence that lasts is among the waits.
-  if (divergence?.isResolved) problems.push(`this replica had diverged: ${divergence.description}`);
-  else if (!divergence && meters.hasDiverged)
-    problems.push('replicas have diverged; see the log of this node');
+  const divergence = group.node?.verification.report;
+  if (divergence) problems.push(divergence);
+  else if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
   if (group.node?.snapshots.isFailing) problems.push(FAILING_SNAPSHOTS);
   problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
   problems.push(...group.replica.indexes.describeProblems());

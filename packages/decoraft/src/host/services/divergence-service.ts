@@ -5,18 +5,19 @@ import { type CallContext, decodeValue, type Method } from '../../rpc/index.js';
 import { createNotLeaderError } from '../common/errors.js';
 import type { Duty } from '../duties/duty.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
-import { decodeSnapshotRequest } from '../snapshots/snapshot-messages.js';
+import type { StateRequest } from '../verification/state-fetcher.js';
 import { checkSender } from './peer-service.js';
 
 export function listDivergenceMethods(host: GroupHost): readonly Method[] {
   function offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(host);
-    const { index, member } = decodeSnapshotRequest(payload);
+    const { cause, index, member } = decodeValue(payload) as StateRequest;
     checkSender(node, member, call);
     node.verification.assertUsable();
     if (node.replica.appliedIndex < index)
       throw createRefusal('Unavailable', `it has not applied entry ${index} yet`);
     node.verification.noteUnrepeatable(index);
+    node.verification.noteReport(member.id, cause);
     return node.snapshots.offer(member.id, index);
   }
 

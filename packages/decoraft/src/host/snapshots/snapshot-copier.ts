@@ -10,7 +10,7 @@ import { getClusterFingerprint } from '../common/members.js';
 import type { HostPorts } from '../common/ports.js';
 import type { ConfiguredPeers, Discovery } from '../peers/discovery.js';
 import { downloadSnapshot, requestOffer } from './snapshot-download.js';
-import type { MemberIdentity, SnapshotOffer } from './snapshot-messages.js';
+import { encodeSnapshotRequest, type MemberIdentity, type SnapshotOffer } from './snapshot-messages.js';
 
 const RETRY_MS = 500;
 
@@ -111,7 +111,8 @@ export class SnapshotCopier {
     const { log, ports, service, signal } = this.#options;
     const { commit } = log.hardState();
     const call = { address, service, method: GROUP_METHOD.offerSnapshot, signal };
-    const offer = await requestOffer(ports, call, { member: this.member, index: Math.max(commit, minIndex) });
+    const request = { member: this.member, index: Math.max(commit, minIndex), offset: 0 };
+    const offer = await requestOffer(ports, call, encodeSnapshotRequest(request));
     const { index, term } = offer.header.message.snapshot;
     if (index < minIndex) throw new DecoraftError('Unavailable', `it has not applied entry ${minIndex} yet`);
     if (index > commit || log.term(index) === term) return offer;

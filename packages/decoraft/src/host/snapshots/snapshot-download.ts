@@ -9,7 +9,6 @@ import {
   encodeSnapshotRequest,
   type MemberIdentity,
   type SnapshotOffer,
-  type SnapshotRequest,
 } from './snapshot-messages.js';
 
 const READ = methodId(GROUP_METHOD.readSnapshot);
@@ -38,9 +37,8 @@ interface DownloadOptions {
 export async function requestOffer(
   ports: HostPorts,
   call: Pick<DownloadOptions, 'address' | 'service' | 'signal'> & { readonly method: string },
-  request: Omit<SnapshotRequest, 'offset'>,
+  payload: Uint8Array,
 ): Promise<SnapshotOffer> {
-  const payload = encodeSnapshotRequest({ ...request, offset: 0 });
   try {
     return decodeSnapshotOffer(await callPeer(ports, { ...call, payload, timeoutMs: OFFER_TIMEOUT_MS }));
   } catch (cause) {

@@ -1,9 +1,11 @@
 import { DecoraftError, getDetail, getErrorMessage, hasCode } from '../../base/index.js';
 import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
 import type { LogStore, NodeId, SnapshotMetadata } from '../../raft/index.js';
+import { encodeValue } from '../../rpc/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { requestOffer } from '../snapshots/snapshot-download.js';
+import type { MemberIdentity } from '../snapshots/snapshot-messages.js';
 import type { SnapshotReceiver } from '../snapshots/snapshot-transfer.js';
 import type { Verification } from './verification.js';
 
@@ -14,12 +16,21 @@ const PAUSES_MS = [0, 1_000, 5_000, 30_000, 300_000, 3_600_000];
 /** After this time without a divergence, the pauses start again with the first. */
 const RECOVERY_MS = 60_000;
 
+/** The request of `GROUP_METHOD.offerState`. */
+export interface StateRequest {
+  readonly member: MemberIdentity;
+  /** The lowest index that the snapshot may have. */
+  readonly index: number;
+  /** See `Divergence.description`. */
+  readonly cause: string;
+}
+
 interface StateFetcherOptions {
   readonly node: NodeView;
   readonly service: number;
   readonly log: LogStore;
   readonly ports: HostPorts;
-  readonly verification: Pick<Verification, 'hasDiverged'>;
+  readonly verification: Pick<Verification, 'divergence' | 'hasDiverged'>;
   readonly receiver: Pick<SnapshotReceiver, 'download' | 'isDownloading'>;
   /** Whether another member runs the calls of clients. */
   readonly hasServingLeader: () => boolean;
@@ -110,12 +121,14 @@ export class StateFetcher {
   }
 
   async #downloadFrom(address: string): Promise<SnapshotMetadata> {
-    const { node, ports, receiver, service } = this.#options;
+    const { node, ports, receiver, service, verification } = this.#options;
     const { signal } = this.#stopping;
     // An earlier snapshot could precede further calls that differ.
     const index = Math.max(node.status().commit, node.replica.visibleIndex + 1);
     const call = { address, service, signal, method: GROUP_METHOD.offerState };
-    const offer = await requestOffer(ports, call, { member: node, index });
+    const member = { cluster: node.cluster, disk: node.disk, id: node.id };
+    const request: StateRequest = { member, index, cause: verification.divergence!.description };
+    const offer = await requestOffer(ports, call, encodeValue(request));
     if (receiver.isDownloading) throw new DecoraftError('Cancelled', 'the leader is sending a snapshot');
     await receiver.download(offer, signal);
     return offer.header.message.snapshot;

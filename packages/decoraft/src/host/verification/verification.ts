@@ -27,6 +27,7 @@ import {
   describeDifferingCalls,
   type Divergence,
   type FirstRun,
+  getNodeName,
   readLeaderKind,
 } from '../../protocol/index.js';
 import type { Entry } from '../../raft/index.js';
@@ -54,6 +55,8 @@ const isSwitch = (entry: Entry): boolean =>
 export class Verification {
   /** The latest divergence of this process. It stays after its end, for operators. */
   divergence: Divergence | undefined;
+  /** Describes the latest divergence of this node, or of a member that has requested its state. */
+  report: string | undefined;
   /** A replay may be unable to pass this entry, because a member has diverged before it. 0 if none has. */
   unrepeatableIndex = 0;
   readonly #options: VerificationOptions;
@@ -176,9 +179,10 @@ export class Verification {
 
   /** Takes the state of this node out of service, until another one replaces it. */
   diverge(index: number, description: string): void {
-    const { logger, onChange } = this.#options;
+    const { logger, node, onChange } = this.#options;
     if (this.hasDiverged) return;
     this.divergence = { index, description, isResolved: false };
+    this.noteReport(node.id, description);
     logger.log('error', `this node has diverged, and answers no calls: ${description}`, { index });
     onChange();
     this.#wake();
@@ -188,6 +192,11 @@ export class Verification {
   accept(): void {
     this.#check.accept();
     this.#resolve('continues with its own state, which an operator has accepted');
+  }
+
+  /** Sets {@link report}. */
+  noteReport(member: string, description: string): void {
+    this.report = `node ${getNodeName(member)} had diverged: ${description}`;
   }
 
   /** Raises {@link unrepeatableIndex}. */

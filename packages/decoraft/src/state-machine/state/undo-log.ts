@@ -37,7 +37,7 @@ import {
   ShallowCopy,
 } from './object-graph.js';
 import { interceptClones, restoreClones } from './structured-clone.js';
-import { digestWrites, type Path, REMOVED, type Write } from './value-digest.js';
+import { digestWrites, getField, type Path, REMOVED, type Write } from './value-digest.js';
 
 /** Reading this key from a proxy returns its handler. */
 const HANDLER = Symbol('decoraft.handler');
@@ -158,7 +158,10 @@ export class UndoLog implements Owner {
     // The order of the fields depends on whether the instance was restored.
     this.#fieldWrites.sort((one, other) => compareText(String(one.key), String(other.key)));
     this.#writes.push(...this.#fieldWrites);
-    digestWrites(digest, this.#writes, (object) => {
+    const { names: pending } = this.#machine.pending;
+    const writes =
+      pending.size > 0 ? this.#writes.filter((write) => !pending.has(getField(write))) : this.#writes;
+    digestWrites(digest, writes, (object) => {
       const visible = this.#visible.get(object);
       return visible && findHandler(visible);
     });

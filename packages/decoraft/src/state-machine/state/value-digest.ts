@@ -54,6 +54,13 @@ export interface Write {
 
 export const REMOVED = Symbol('decoraft.removed');
 
+/** Returns the field through which a write has reached its object. */
+export function getField({ key, path }: Write): string {
+  let first = path;
+  while (first?.parent) first = first.parent;
+  return String(first ? first.key : key);
+}
+
 /** Returns the path of an object that the state had before the command. */
 type FindPath = (object: object) => Path | undefined;
 
