@@ -2,7 +2,7 @@
 import { getSources } from './sources.js';
 
 /** Fake timers and the simulator replace the global. */
-const NativeDate = Date;
+export const NativeDate = Date;
 
 const ISO_TIME = /^[\d+-]+T[\d:.]+(?<zone>Z|[+-][\d:]+)?$/i;
 const ISO_DAY = /^(?:\d{4}|[+-]\d{6})(?:-\d\d){0,2}$/;

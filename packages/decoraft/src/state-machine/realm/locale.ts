@@ -1,5 +1,5 @@
 /** `Intl` and the methods that use it, with `en-US` and UTC as their defaults. Explicit choices still apply. */
-import { now } from './dates.js';
+import { NativeDate, now } from './dates.js';
 
 const LOCALE = 'en-US';
 
@@ -19,7 +19,7 @@ function withDefaultZone(options: unknown = {}): unknown {
 
 /** Returns replacements for methods whose parameters are the locales and the options. */
 export function createLocaleMethods(prototype: object, names: readonly string[]): Record<string, Method> {
-  const hasZone = prototype === Date.prototype;
+  const hasZone = prototype === NativeDate.prototype;
   const wrap = (native: Method): Method =>
     function (locales, options) {
       return native.call(this, withDefaultLocale(locales), hasZone ? withDefaultZone(options) : options);

@@ -1,5 +1,5 @@
 /** Exchanges the methods of built-in prototypes that depend on the time zone or the locale of the process. */
-import { createUtcMethods } from './dates.js';
+import { createUtcMethods, NativeDate } from './dates.js';
 import { createLocaleCompare, createLocaleMethods } from './locale.js';
 
 /** Libraries reach these through instances too, as in `new date.constructor(text)`. */
@@ -42,11 +42,11 @@ function localize(prototype: object, ...names: string[]) {
 
 function createExchange(): Exchange {
   const groups: (readonly [prototype: object, methods: object])[] = [
-    [Date.prototype, { constructor: undefined }],
+    [NativeDate.prototype, { constructor: undefined }],
     [Function.prototype, { constructor: undefined }],
-    [Date.prototype, createUtcMethods()],
+    [NativeDate.prototype, createUtcMethods()],
     [String.prototype, { localeCompare: createLocaleCompare() }],
-    localize(Date.prototype, 'toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'),
+    localize(NativeDate.prototype, 'toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'),
     localize(String.prototype, 'toLocaleLowerCase', 'toLocaleUpperCase'),
     localize(Number.prototype, 'toLocaleString'),
     localize(BigInt.prototype, 'toLocaleString'),
