@@ -60,6 +60,7 @@ const RESERVED_NAMES = new Set([
   '$$pools',
   '$$values',
   '$$end',
+  '$$left',
   '$$loop',
 ]);
 
@@ -138,13 +139,21 @@ function wrapBody(body: ts.ConciseBody, start: string, end: string): Guard {
 function guardLoop(loop: ts.IterationStatement): Guard {
   const { statement } = loop;
   const tight = findTightLoop(loop);
-  if (tight) {
+  if (tight?.kind === 'nested') {
     const { breaks, condition, strip } = tight;
     const labels = breaks.map((node) => insert(node.getStart() + 'break'.length, ' $$loop'));
     const head = [insert(loop.getStart(), '$$loop: '), insert(condition.end, `; ) { ${POLL} ${strip}`)];
     return { before: [...head, ...labels], after: [insert(loop.end, ' }')] };
   }
-  return ts.isBlock(statement) ? wrapBody(statement, POLL, '') : wrap(statement, `{ ${POLL} `, ' }');
+  const poll = tight ? `if (($$left = ($$left - 1) | 0) === 0) { ${POLL} $$left = ${tight.rounds}; }` : POLL;
+  const { after, before } = ts.isBlock(statement)
+    ? wrapBody(statement, poll, '')
+    : wrap(statement, `{ ${poll} `, ' }');
+  if (!tight) return { before, after };
+  return {
+    before: [insert(loop.getStart(), '{ let $$left = 1; '), ...before],
+    after: [...after, insert(loop.end, ' }')],
+  };
 }
 
 /** Default values and fields are computed before the body of their function has counted itself. */

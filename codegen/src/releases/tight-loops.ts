@@ -1,8 +1,8 @@
 /**
  * # Code that needs fewer guards
  *
- * One poll takes longer than a round of `sum += list[i]`, and so does counting the rounds. So a *tight loop* runs
- * in strips, as an inner loop without a poll whose only test is that of the source:
+ * One poll takes longer than a round of `sum += list[i]`. So a *tight loop* polls only once for each *strip* of
+ * rounds. Even counting the rounds is costly, so a loop with a counter of its own gets an inner loop instead:
  *
  *     for (let i = 0; i < n; ) { POLL; for (const end = Math.min(n, i + 64); i < end; i++) BODY }
  *
@@ -37,43 +37,60 @@ const FAST_SYNTAX = new Set([
 const PASSES_ON = /^(?:=|,|&&=?|\|\|=?|\?\?=?)$/;
 const ARITHMETIC = /^(?:[-+*/%&|^]|<<|>>>?)=?$/;
 
-export interface TightLoop {
-  readonly condition: ts.Expression;
-  /** The start of the inner loop, up to the end of its condition. */
-  readonly strip: string;
-  /** These must leave both loops. */
-  readonly breaks: readonly ts.BreakStatement[];
-}
+export type TightLoop =
+  | {
+      readonly kind: 'nested';
+      readonly condition: ts.Expression;
+      /** The start of the inner loop, up to the end of its condition. */
+      readonly strip: string;
+      /** These must leave both loops. */
+      readonly breaks: readonly ts.BreakStatement[];
+    }
+  | {
+      readonly kind: 'counted';
+      /** An expression for the length of the next strip. */
+      readonly rounds: string;
+    };
 
 export function findTightLoop(loop: ts.IterationStatement): TightLoop | undefined {
+  const body = [loop.statement, ...listOwnNodes(loop.statement)];
+  const nodes = listOwnNodes(loop);
+  if (!nodes.every(isFast)) return undefined;
+  const locals = new Set(body.filter(ts.isVariableDeclaration).map(({ name }) => name.getText()));
+  const numbers = findNumbers(nodes, locals);
+  if (!numbers) return undefined;
   const head = ts.isForStatement(loop) && readHead(loop);
-  if (!head) return undefined;
+  const changed = [...locals, ...body.filter(isAssigned).map((node) => node.getText())];
+  if (!head || changed.some((name) => head.variables.includes(name) || name.includes('length')))
+    return { kind: 'counted', rounds: `${emitAreNumbers(numbers)} ? ${STRIP_ROUNDS} : 1` };
+
   const { condition, counter } = head;
   const bound = condition.right.getText();
-  const nodes = [loop.statement, ...listOwnNodes(loop.statement)];
-  if (!nodes.every(isFast)) return undefined;
-  const locals = new Set(nodes.filter(ts.isVariableDeclaration).map(({ name }) => name.getText()));
-  const changed = [...locals, ...nodes.filter(isAssigned).map((node) => node.getText())];
-  const fixed = new Set([counter, bound.replace(/\.length$/, '')]);
-  if (changed.some((name) => fixed.has(name) || name.includes('length'))) return undefined;
+  const operator = condition.operatorToken.getText();
+  const far = `${counter} + ${STRIP_ROUNDS}`;
+  const near = operator === '<' ? `${counter} + 1` : counter;
+  const end = `${emitAreNumbers([bound, ...numbers])} ? (${bound} < ${far} ? ${bound} : ${far}) : ${near}`;
+  const strip = `for (const $$end = ${end}; ${counter} ${operator} $$end`;
+  return { kind: 'nested', condition, strip, breaks: body.filter(ts.isBreakStatement) };
+}
 
-  const numbers = new Set([bound]);
+/** Returns the variables that must be numbers for all operators to be fast; `undefined` if that would not do. */
+function findNumbers(nodes: readonly ts.Node[], locals: ReadonlySet<string>): readonly string[] | undefined {
+  const unaryOperands = nodes.filter(isUnaryArithmetic).flatMap(({ operand }) => listOperands(operand));
+  const numbers = unaryOperands.filter(ts.isIdentifier).flatMap(({ text }) => (locals.has(text) ? [] : text));
   for (const computation of nodes.filter(isOutermostComputation)) {
     // One number suffices: JavaScript refuses to mix it with a bigint, and does not compare it as a string.
     const operands = [computation.left, computation.right].flatMap(listOperands);
     const variables = operands.filter(ts.isIdentifier).filter(({ text }) => !locals.has(text));
     const hasNumber = operands.some((node) => ts.isNumericLiteral(node) || isFastCall(node));
     if (variables.length === 0 && !hasNumber) return undefined;
-    for (const { text } of variables) numbers.add(text);
+    numbers.push(...variables.map(({ text }) => text));
   }
-  numbers.delete(counter);
-  const operator = condition.operatorToken.getText();
-  const hasNumbers = Array.from(numbers, (name) => `typeof ${name} === "number"`).join(' && ');
-  const far = `${counter} + ${STRIP_ROUNDS}`;
-  const near = operator === '<' ? `${counter} + 1` : counter;
-  const end = `${hasNumbers} ? (${bound} < ${far} ? ${bound} : ${far}) : ${near}`;
-  const strip = `for (const $$end = ${end}; ${counter} ${operator} $$end`;
-  return { condition, strip, breaks: nodes.filter(ts.isBreakStatement) };
+  return numbers;
+}
+
+function emitAreNumbers(values: readonly string[]): string {
+  return Array.from(new Set(values), (value) => `typeof ${value} === "number"`).join(' && ') || 'true';
 }
 
 /** Accepts `let i = 0; i < n; i++`. The start must be a small literal: at 2 ** 53, a strip would never end. */
@@ -83,7 +100,9 @@ function readHead({ condition, incrementor, initializer }: ts.ForStatement) {
   const [, tested, bound] = /^(\w+) <=? (\w+)(?:\.length)?$/.exec(condition.getText()) ?? [];
   if (counter === undefined || tested !== counter || bound === counter) return undefined;
   const increments = [`${counter}++`, `++${counter}`, `${counter} += 1`];
-  return increments.includes(incrementor?.getText() ?? '') ? { condition, counter } : undefined;
+  return increments.includes(incrementor?.getText() ?? '')
+    ? { condition, counter, variables: [counter, bound] }
+    : undefined;
 }
 
 function isFast(node: ts.Node): boolean {
@@ -102,6 +121,12 @@ function isComputation(node: ts.Node): node is ts.BinaryExpression {
 
 function isArithmetic(node: ts.Node): node is ts.BinaryExpression {
   return ts.isBinaryExpression(node) && ARITHMETIC.test(node.operatorToken.getText());
+}
+
+function isUnaryArithmetic(node: ts.Node): node is ts.PostfixUnaryExpression | ts.PrefixUnaryExpression {
+  return ts.isPrefixUnaryExpression(node)
+    ? node.operator !== SyntaxKind.ExclamationToken
+    : ts.isPostfixUnaryExpression(node);
 }
 
 /** A comparison can mix numbers and bigints, so it and each of its sides count separately. */
