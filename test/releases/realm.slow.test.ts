@@ -45,14 +45,16 @@ import { atLoad, clocks, draw, hour, id, local, settings } from './library.js';
 export class Room extends StateMachine {
   static override readonly access = () => hour() === '0@${TIME_MS}';
   private created = hour();
+  private stamp = { hour: '' };
   private day = new Date(0);
   private readonly rows = table<string, Date, 'hour'>({ indexes: { hour: (_: Date, key: string) => (key === 'id' ? id() : hour()) } });
-  @cmd book(key: string, day: Date): string { this.day = day; this.rows.set(key, day); return local(day); }
+  @cmd book(key: string, day: Date): string { this.day = day; this.stamp = { get hour() { return hour(); } }; this.rows.set(key, day); return local(day); }
   @cmd stored(): string[] { return [local(this.day), local(this.rows.get('a')!)]; }
   @qry show(): string { return local(this.day); }
   @cmd clocks(): number[] { return [Date.now(), ...clocks()]; }
   @cmd draw(): string[] { return [String(Math.random()), ...draw()]; }
   @qry peek(): string { id(); return hour() + settings(); }
+  @qry stamped(): string { return this.stamp.hour; }
   @qry pure(): string[] { return [atLoad, this.created, ...this.rows.index('hour').range({ limit: 1 }).map(({ indexKey }) => String(indexKey))]; }
   @index byHour() { return { key: hour() }; }
 }`,
@@ -91,10 +93,10 @@ if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
 trips.$advance(1000);
 rooms.$principal = { id: 'ada', roles: [] };
 const trip = trips.get('1').status().result;
-console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, peek: attempt(room.peek), before, after: readProcess() }));`,
+console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, stamp: room.stamped(), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
-type Report = Record<'after' | 'before' | 'peek' | 'refusal', string> &
+type Report = Record<'after' | 'before' | 'peek' | 'refusal' | 'stamp', string> &
   Record<'clocks' | 'drawn' | 'local' | 'pure' | 'trip', unknown[]>;
 
 const project = new Project(FILES);
@@ -132,6 +134,7 @@ it('dates from arguments, fields and tables behave as in a process with UTC and 
 
 it('each way to the clock gives the time of the command', () => {
   expect(new Set(abroad.clocks)).toEqual(new Set([TIME_MS]));
+  expect(abroad.stamp).toBe(`0@${TIME_MS}`);
 });
 
 it('random values depend only on the command, also if a query has filled a pool', () => {

@@ -53,8 +53,8 @@ import { type ChangeObservers, runTransaction } from './transaction.js';
 import { demand, findObstacle } from './transient-errors.js';
 import { CallFailed, type UserCalls } from './user-calls.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
-import { SeededSources } from '../../realm/sources.js';
 import type { OwnSnapshots } from '../machines/own-snapshots.js';
+import { createFixedSources, SeededSources } from '../../realm/sources.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
@@ -401,12 +401,14 @@ export class CommandRunner {
     observer?.started();
     try {
       // Only the user's code needs the check, which copies the state.
-      const execution =
+      const execute = (): CommandExecution =>
         commandVerifier && !isSystemMachine(machine.id)
           ? commandVerifier.run(name, run, (each) =>
               this.#protectFields(method, args, each, observers, meter),
             )
           : this.#protectFields(method, args, run, observers, meter);
+      // The commit runs the getters of objects that the command has stored.
+      const execution = runInRealm(findRealm(machine.instance), createFixedSources(position.time), execute);
       if (!execution.isDestroyed) method.verify?.(tables);
       this.#options.ownSnapshots.verify(machine);
       meter?.commit();
