@@ -106,17 +106,19 @@ it('another thread stops a loop that the engine has optimised', async () => {
 it.each([
   ['a = a * b', 1, 64],
   ['a = a * b', 1n, 1],
+  ['a = -a', 1n, 1],
   ['a += b', 'text', 1],
   ['if (input.a < input.b) break', 'text', 1],
   ['if (input.a * input.b < 0) break', 1n, 1],
   ['a = [a]', 1, 1],
   ['a = String(b)', 1, 1],
 ])('a loop with %s on %o stops within %i rounds', (statement, value, rounds) => {
-  const run = release(
-    `let { a, b } = input; for (let i = 0; i < 1e3; i++) { input.signal[0]++; ${statement} }`,
-  );
-  expect(() => run({ a: value, b: value, signal: callGuard.signal })).toThrow('the call was stopped');
-  expect(callGuard.signal[0]).toBe(rounds);
+  for (const head of ['for (let i = 0; i < 1e3; i++)', 'while (input.signal[0] < 1e3)']) {
+    const run = release(`let { a, b } = input; ${head} { input.signal[0]++; ${statement} }`);
+    callGuard.signal[0] = 0;
+    expect(() => run({ a: value, b: value, signal: callGuard.signal })).toThrow('the call was stopped');
+    expect(callGuard.signal[0]).toBe(rounds);
+  }
 });
 
 it('maps each frame to its source, also where the bundler has joined lines', () => {

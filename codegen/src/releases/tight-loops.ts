@@ -53,6 +53,8 @@ export type TightLoop =
     };
 
 export function findTightLoop(loop: ts.IterationStatement): TightLoop | undefined {
+  // A step of an iterator may take any time.
+  if (ts.isForOfStatement(loop) || ts.isForInStatement(loop)) return undefined;
   const body = [loop.statement, ...listOwnNodes(loop.statement)];
   const nodes = listOwnNodes(loop);
   if (!nodes.every(isFast)) return undefined;
