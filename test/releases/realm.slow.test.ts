@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { freePeers } from '../support/node-process.js';
 import { Project } from './project.js';
 
 const TIME_MS = Date.UTC(2030, 0, 1);
@@ -109,6 +110,7 @@ function run(args: readonly string[], env: object): unknown {
     execFileSync(process.execPath, ['--import=tsx', '--expose-gc', ...args], {
       ...options,
       stdio: 'pipe',
+      timeout: 100_000,
     }).toString(),
   );
 }
@@ -168,4 +170,39 @@ it('a release in the format of 1.0.0-rc.2 keeps the time zone and the locale of 
     'releases/room/old.mts': text.replace(/^ {2}realm: .*/m, ''),
   });
   expect(run(['old.js'], FOREIGN)).toBe(run(['plain.js'], FOREIGN));
+});
+
+it('a migration in a node has UTC and the time 0', { tags: 'long' }, async () => {
+  const { a: address } = await freePeers(['a']);
+  project.write({
+    'node.js': `import { connect } from 'decoraft/client';
+import { startNode } from 'decoraft/server';
+import { Note } from './generated/operations.js';
+import { NoteClient } from './generated/note.client.js';
+await startNode({ id: 'a', dataDir: 'data', peers: { a: '${address}' }, machines: { note: new Note() } });
+const note = new NoteClient(await connect(['${address}']), 'note');
+while (process.argv[2] === (await note.read()));
+console.log(JSON.stringify(await note.read()));
+process.exit();`,
+    'note.machine.ts': `import { cmd, StateMachine } from 'decoraft';
+import { hour } from './library.js';
+export class Note extends StateMachine {
+  private text = 'first';
+  @cmd read(): string { return this.text; }
+}`,
+  });
+  await project.decoraft('release');
+  expect(run(['node.js'], FOREIGN)).toBe('first');
+  project.replace(
+    'note.machine.ts',
+    '@cmd',
+    'override migrate(_: NoteState1): Partial<NoteState2> { return { text: hour() }; }\n@cmd',
+  );
+  project.replace(
+    'note.machine.ts',
+    'export',
+    "import type { NoteState1, NoteState2 } from './generated/note.state.js';\nexport",
+  );
+  await project.decoraft('release');
+  expect(run(['node.js', 'first'], FOREIGN)).toBe('0@0');
 });

@@ -82,7 +82,7 @@ export function planGuards(statements: readonly ts.Statement[]): readonly Insert
   const visit = (node: ts.Node): void => {
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))
       throw new Error(`the name ${node.text} is reserved for releases`);
-    if (leaves.has(node)) return void ts.forEachChild(node, visit);
+    if (leaves.has(node)) return ts.forEachChild(node, visit);
     const pool = isFunction(node) && findRandomPool(node);
     const guard = pool ? guardFunction(node, emitPoolSave(pool, poolCount++)) : findGuard(node);
     if (guard) insertions.push(...guard.before);
