@@ -32,7 +32,7 @@ function measure(run: Function): number {
 callGuard.signal = new Int32Array(new SharedArrayBuffer(4));
 for (const [name, loop] of Object.entries(LOOPS)) {
   const body = `const { list, n } = input; let s = 0; ${loop} return s;`;
-  const source = compileFunction(`'use strict'; ${body}`, ['input']);
+  const source = compileFunction(`'use strict'; ${body}`, ['input']) as (input: object) => number;
   const released = release(body);
   for (let count = 0; count < 3_000; count++) for (const run of [source, released]) run({ list, n: 1_000 });
   const ratios = Array.from({ length: PAIRS }, () => measure(released) / measure(source));

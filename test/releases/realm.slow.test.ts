@@ -94,7 +94,7 @@ if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
 trips.$advance(1000);
 rooms.$principal = { id: 'ada', roles: [] };
 const trip = trips.get('1').status().result;
-console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, stamp: room.stamped(), peek: attempt(room.peek), before, after: readProcess() }));`,
+console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
 type Report = Record<'after' | 'before' | 'peek' | 'refusal' | 'stamp', string> &

@@ -16,7 +16,7 @@ interface Exchange {
 }
 
 let exchange: Exchange | undefined;
-/** Read anew for each call, because the program may install a polyfill at any time. */
+/** Read again for each call, because the program may install a polyfill at any time. */
 const originals: unknown[] = [];
 /** True from before the first write until after the last, because a timeout may end a nested call anywhere. */
 let isExchanged = false;

@@ -40,7 +40,7 @@ export function exchangeSources(sources: Sources): Sources {
   return previous;
 }
 
-/** For code that must give the same result on all replicas, and has no seed. `Math.random` starts anew. */
+/** For code that must give the same result on all replicas, and has no seed. `Math.random` starts again. */
 export function createFixedSources(timeMs: number): Sources {
   let numbers: KeyStream | undefined;
   return { now: () => timeMs, random: () => (numbers ??= new KeyStream(ZERO_KEY)).nextNumber() };
