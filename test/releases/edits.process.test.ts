@@ -74,7 +74,7 @@ beforeAll(async () => {
   change(({ refusal }) => refusal?.fix);
   const lines = (await project.decoraft('release')).split('\n');
   for (const { folder } of ROWS.filter(({ isHarmless }) => isHarmless))
-    expect(lines.find((line) => line.includes(` ${folder}/`)) ?? '').not.toMatch(/changes (?!no behaviour)/);
+    expect(lines.find((line) => line.includes(` ${folder}/`)) ?? '').not.toMatch(/changes /);
   await project.decoraft('release --check');
   builds.after = await project.bundle('node.ts', 'after');
 }, 600_000);

@@ -1,5 +1,6 @@
 /** A user who never runs `decoraft release`. Each run of the program pays once, and ends with `kill -9`. */
 import { spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 import { Project } from './project.js';
@@ -57,6 +58,9 @@ it(
 
 it('on a server, refuses the edit with a command that repairs the build', { tags: 'long' }, async () => {
   expect(run(await project.bundle('node.ts', 'first'))).toContain('left 990');
+  // The node of the next build cannot load the earlier draft, but the developer still has its text.
+  for (const name of readdirSync(project.path('.decoraft/drafts')))
+    if (name.endsWith('.cjs')) project.remove(`.decoraft/drafts/${name}`);
   project.replace(FILE, '-= 10', '-= 50');
   await project.decoraft('generate');
   const refusal = /SchemaMismatch: .*\(changed: command pay\).*`npx decoraft (.+?)`/;

@@ -109,7 +109,7 @@ it(
 );
 
 it(
-  'a query that was corrected in its release stays correct during the next upgrade',
+  'a query that was corrected in a release stays correct during the next upgrade',
   { tags: 'long' },
   async () => {
     const masked = `${ADD} @qry get(): string { return 'masked'; }`;

@@ -259,7 +259,7 @@ class Run {
       server.watcher.add(result.inputs);
       for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });
       if (error) logger.error(`${error.message}\n${error.frame ?? ''}`, { timestamp: true });
-      else for (const error of keepDrafts(result.builds)) logger.error(error, { timestamp: true });
+      else for (const message of keepDrafts(result.builds)) logger.error(message, { timestamp: true });
       this.#updateOverlay(server, error);
       // A table also changes with files that contain only types, which the nodes never load.
       const generated = result.files.map(({ text }) => text).join();

@@ -31,7 +31,7 @@ export const BUNDLES: readonly Mutation[] = [
   {
     name: 'bundles: a new query does not start the switch',
     file: 'packages/decoraft/src/host/duties/machine-versions.ts',
-    find: 'if (!isNew || machines.activations.isHeld)',
+    find: 'if (!isAdded || machines.activations.isHeld)',
     replace: 'if (true)',
     test,
     title: 'a new query works as soon as',

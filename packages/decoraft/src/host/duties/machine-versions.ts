@@ -209,8 +209,8 @@ export class MachineUpgradeCoordinator implements Duty {
       const found = machines.find(machines.translateId(machine));
       if (!found || found.active === found.newest) continue;
       if (this.whenSwitched) return this.whenSwitched;
-      const isNew = found.newest.operations.has(operation) && !found.active.operations.has(operation);
-      if (!isNew || machines.activations.isHeld) continue;
+      const isAdded = found.newest.operations.has(operation) && !found.active.operations.has(operation);
+      if (!isAdded || machines.activations.isHeld) continue;
       if (node.isLeader) return this.trySwitch(node);
       throw createRefusal(
         'NoLeader',
