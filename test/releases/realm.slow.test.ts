@@ -85,15 +85,16 @@ const attempt = (call) => { try { return call(); } catch (error) { return error.
 const local = [room.book('a', new Date(0)), ...room.stored(), room.show()];
 const refusal = attempt(() => room.book('id', new Date(0)));
 const pure = [...room.pure(), rooms.byHour({ limit: 1 }).items[0].key];
-const drawn = [room.draw(), process.env.DISTURB && room.peek(), room.draw()].filter(Array.isArray).flat();
+const dice = testMachine(entities(Room.load())).get('1');
+const drawn = attempt(() => [dice.draw(), process.env.DISTURB && dice.peek(), dice.draw()].filter(Array.isArray).flat());
 const clocks = attempt(room.clocks);
 const trips = testMachine(entities(Trip.load()));
-trips.get('1').start();
+attempt(() => trips.get('1').start());
 // Without its kept playback, the run replays from its first line.
 if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
-trips.$advance(1000);
+attempt(() => trips.$advance(1000));
 rooms.$principal = { id: 'ada', roles: [] };
-const trip = trips.get('1').status().result;
+const trip = attempt(() => trips.get('1').status().result);
 console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
