@@ -10,14 +10,14 @@ export interface FirstRun {
   readonly engine: number;
 }
 
-export const FIRST_RUN_BYTES = 12;
+export const FIRST_RUN_BYTES = 8;
 
 export function writeFirstRun(writer: ByteWriter, { digest, engine }: FirstRun): void {
-  writer.u53(digest).u32(engine);
+  writer.u32(digest).u32(engine);
 }
 
 export function readFirstRun(reader: ByteReader): FirstRun {
-  return { digest: reader.u53(), engine: reader.u32() };
+  return { digest: reader.u32(), engine: reader.u32() };
 }
 
 /** Converts a version such as `20.19.5` to one byte for each of its numbers. */

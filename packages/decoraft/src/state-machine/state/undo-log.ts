@@ -156,15 +156,18 @@ export class UndoLog implements Owner {
   /** Adds the changes of a {@link run} that has succeeded to a digest. */
   addWritesTo(digest: Digest): void {
     // The order of the fields depends on whether the instance was restored.
-    this.#fieldWrites.sort((one, other) => compareText(String(one.key), String(other.key)));
-    this.#writes.push(...this.#fieldWrites);
+    if (this.#fieldWrites.length > 1)
+      this.#fieldWrites.sort((one, other) => compareText(String(one.key), String(other.key)));
+    for (const write of this.#fieldWrites) this.#writes.push(write);
     const { names: pending } = this.#machine.pending;
     const writes =
       pending.size > 0 ? this.#writes.filter((write) => !pending.has(getField(write))) : this.#writes;
-    digestWrites(digest, writes, (object) => {
-      const visible = this.#visible.get(object);
-      return visible && findHandler(visible);
-    });
+    digestWrites(digest, writes, (object) => this.#findPath(object));
+  }
+
+  #findPath(object: object): Handler<object> | undefined {
+    const visible = this.#visible.get(object);
+    return visible && findHandler(visible);
   }
 
   /**
@@ -241,10 +244,13 @@ export class UndoLog implements Owner {
   }
 
   #wrapFields(): void {
-    // Two fields may hold the same object, whose path must not depend on their order.
-    for (const name of this.#names.toSorted()) {
+    for (const name of this.#names) {
       const value = this.#fields[name];
-      if (isReference(value) && !isEvent(value)) this.#setField(name, this.wrap(value, undefined, name));
+      if (!isReference(value) || isEvent(value)) continue;
+      // Two fields may hold the same object, whose path must not depend on the order of the fields.
+      const shared = this.#findPath(value);
+      if (shared && name < String(shared.key)) shared.key = name;
+      this.#setField(name, this.wrap(value, undefined, name));
     }
   }
 

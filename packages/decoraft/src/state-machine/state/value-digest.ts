@@ -17,6 +17,9 @@ const SAMPLED_PARTS = 256;
 /** A sample has this many characters of each string, and as many bytes of binary data. */
 const SAMPLED_LENGTH = 1_024;
 
+/** Hashing this many bytes again is cheaper than remembering that they were hashed. */
+const SMALL_BYTES = 512;
+
 /** Precedes each value, so that `1`, `'1'` and `[1]` differ. */
 const TAG = {
   number: 1,
@@ -68,7 +71,7 @@ type FindPath = (object: object) => Path | undefined;
 export function digestWrites(digest: Digest, writes: readonly Write[], findPath: FindPath): void {
   const walk = new ValueWalk(digest, findPath);
   for (const { key, path, value } of writes) {
-    if (path) digest.addNumber(hashPath(path));
+    if (path) digest.addWord(hashPath(path));
     walk.add(key);
     walk.add(value);
   }
@@ -114,6 +117,7 @@ class ValueWalk {
     const digest = this.#digest;
     if (typeof value === 'number') digest.addWord(TAG.number).addNumber(value);
     else if (typeof value === 'string') digest.addWord(TAG.string).addText(this.#shorten(value));
+    else if (value instanceof Uint8Array && value.length <= SMALL_BYTES) this.#addBytes(value);
     else if (isReference(value)) this.#addReference(value);
     else
       digest
@@ -130,12 +134,18 @@ class ValueWalk {
     return text.length > this.#maxLength ? text.slice(-this.#maxLength) : text;
   }
 
+  #addBytes(bytes: Uint8Array): void {
+    this.#digest
+      .addWord(TAG.binary)
+      .addBytes(bytes.length > this.#maxLength ? bytes.subarray(0, this.#maxLength) : bytes);
+  }
+
   #addReference(object: object): void {
     const digest = this.#digest;
     const path = this.#findPath?.(object);
-    if (path) digest.addWord(TAG.existing).addNumber(hashPath(path));
+    if (path) digest.addWord(TAG.existing).addWord(hashPath(path));
     else if (this.#findPath && isImmutable(object))
-      digest.addWord(TAG.immutable).addNumber(this.#hashImmutable(object));
+      digest.addWord(TAG.immutable).addWord(this.#hashImmutable(object));
     else {
       this.#objects ??= new Map();
       const number = this.#objects.get(object) ?? this.#objects.size;
@@ -161,8 +171,7 @@ class ValueWalk {
     else if (kind === 'plain') this.#addProperties(object as Properties);
     else if (kind === 'collection') this.#addEntries(object as Collection);
     else if (kind === 'date') digest.addWord(TAG.date).addNumber((object as Date).getTime());
-    else if (kind === 'binary')
-      digest.addWord(TAG.binary).addBytes(getBytes(object).subarray(0, this.#maxLength));
+    else if (kind === 'binary') this.#addBytes(getBytes(object));
     else if (isSecret(object)) digest.addWord(TAG.secret).addText(readSecret(object));
   }
 
@@ -200,14 +209,14 @@ class ValueWalk {
 const immutableHashes = new WeakMap<object, number>();
 
 function hashPath(path: Path): number {
-  const unhashed: Path[] = [];
-  for (let step: Path | undefined = path; step && step.hash === undefined; step = step.parent)
-    unhashed.push(step);
-  for (const step of unhashed.toReversed()) {
-    const digest = new Digest().addNumber(step.parent?.hash ?? 0);
-    // A key that is an object adds only its tag, because the walk does not finish.
-    new ValueWalk(digest).add(step.key);
-    step.hash = digest.value;
+  if (path.hash !== undefined) return path.hash;
+  const unhashed = [path];
+  for (let step = path.parent; step && step.hash === undefined; step = step.parent) unhashed.push(step);
+  const digest = new Digest();
+  for (let at = unhashed.length - 1; at >= 0; at--) {
+    const step = unhashed[at]!;
+    digest.value = step.parent?.hash ?? 0;
+    step.hash = digest.addText(isReference(step.key) ? '' : String(step.key)).value;
   }
   return path.hash!;
 }

@@ -24,9 +24,9 @@ export class CallDigest {
   lastCallIndex = 0;
   readonly section: Section = {
     name: 'digest',
-    save: () => (this.value === 0 ? undefined : { head: new ByteWriter(8).u53(this.value).finish() }),
+    save: () => (this.value === 0 ? undefined : { head: new ByteWriter(4).u32(this.value).finish() }),
     decode: (data) => {
-      const value = data ? new ByteReader(data.head).u53() : 0;
+      const value = data ? new ByteReader(data.head).u32() : 0;
       return () => (this.value = value);
     },
     convertForRestore: (head) => head,
@@ -45,20 +45,18 @@ export class CallDigest {
   }
 
   beginEntry(): void {
-    this.#running.value = this.value;
+    this.#running.value = this.value | 0;
     this.methods = NO_METHODS;
   }
 
   endEntry(index: number): void {
-    this.value = this.#running.value;
+    this.value = this.#running.value >>> 0;
     if (this.methods.length > 0) this.lastCallIndex = index;
   }
 
   beginCall(method: string): void {
     if (!this.methods.includes(method)) this.methods = [...this.methods, method];
     this.#beforeCall = this.#running.value;
-    // The value has fewer bits than the digest. A first attempt must start with the same bits as a repeated one.
-    this.discardCall();
   }
 
   discardCall(): void {

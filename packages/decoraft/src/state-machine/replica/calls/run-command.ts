@@ -544,6 +544,6 @@ export class CommandRunner {
 /** Adds the effects of a command besides its fields and rows, which their own commits have added. */
 function digestExecution(digest: Digest, execution: CommandExecution, timers: MachineTimerScheduler): void {
   digest.addBytes(execution.result).addWord(Number(execution.isDestroyed));
-  if (execution.eventDigest) digest.addNumber(execution.eventDigest.value);
+  if (execution.eventDigest) digest.addWord(execution.eventDigest.value);
   timers.addRequestsTo(digest);
 }

@@ -76,7 +76,7 @@ export class TableStore {
       this.write(key, value);
       rowDigest.value = value ? 1 : 0;
       rowDigest.addText(key).addBytes(value ?? NO_BYTES);
-      sum = (sum + (rowDigest.value | 0)) | 0;
+      sum = (sum + rowDigest.value) | 0;
     }
     this.#core.calls.digest.running?.addWord(sum);
   }
