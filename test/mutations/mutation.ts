@@ -18,7 +18,7 @@ export interface Mutation extends Edit {
 
 export interface Edit {
   /** Path of the TypeScript source in the repository. */
-  readonly file: `packages/${string}.ts`;
+  readonly file: `${'codegen' | 'packages'}/${string}.ts`;
   /** Occurs exactly once in the source. */
   readonly find: string;
   readonly replace: string;
