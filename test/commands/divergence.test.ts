@@ -137,7 +137,8 @@ describe('a node with a diverged state', () => {
     const odd = await follower();
     await work(5);
     spoil(odd);
-    await work(EVERY);
+    // This starts a comparison, after which the group is idle.
+    await cluster.during(cluster.node(await cluster.leader()).takeSnapshot());
     await cluster.until('it has recovered', () => !('stray' in cluster.machine(odd)));
 
     const leader = await cluster.leader();

@@ -23,6 +23,8 @@ class Plain extends StateMachine {
   record: Record<string, number> = { 0: 0, 1: 0 };
   map = new Map([0, 1].map((key) => [key, { count: 0 }]));
   set = new Set([{ count: 0 }, { count: 0 }]);
+  frozen = Object.freeze([{ count: 0 }, { count: 0 }]);
+  document = { text: '' };
   date = new Date(5);
   bytes = new Uint8Array(2);
   rows = table<number, number>();
@@ -109,6 +111,12 @@ const DIFFERENT: Record<string, Command> = {
   'the choice of an entry': (self, input) => void ([...self.map.values()][input]!.count = 1),
   'the choice of a member': (self, input) => void ([...self.set][input]!.count = 1),
   'a reference to an existing object': (self, input) => void (self.any = self.list[input]),
+  'the choice in a frozen array': (self, input) => void (self.frozen[input]!.count = 1),
+  'the end of a string that grows in many steps': (self, input) => {
+    // Hashing each version would take many minutes.
+    for (let line = 0; line < 20_000; line++) self.document.text += 'x'.repeat(100);
+    self.document.text += input;
+  },
   'a deleted property': (self, input) => void delete self.record[input],
   'a deleted entry': (self, input) => void self.map.delete(input),
   'a cleared map': (self, input) => void (input && self.map.clear()),
@@ -121,6 +129,8 @@ const DIFFERENT: Record<string, Command> = {
 const HARMLESS: Record<string, Command> = {
   'the text of an error': (_, input) => fail(`text ${input}`),
   'a write before an error': (self, input) => fail(String((self.any = input))),
+  'the bits of a NaN': (self, input) =>
+    (self.any = new Float32Array(Uint32Array.of(0x7fc00000 + input).buffer)),
   'a read': (self, input) => void self.list[input]!.count,
 };
 

@@ -148,7 +148,9 @@ describe('code that differs at every call', () => {
       expect(await cluster.during(cluster.assembled('b').monitor.checkReadiness())).toEqual([
         expect.stringContaining('4 copies have differed again'),
       ]);
+      expect(cluster.node('a').groupStatus.node!.snapshots.hasUnsavedCalls).toBe(false);
       await cluster.closeNode('a');
+      expect(await cluster.during(bills.read('list'))).toEqual(amounts);
       await cluster.startNode('a');
       await expectEverywhere(amounts);
     },

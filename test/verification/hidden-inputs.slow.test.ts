@@ -69,6 +69,12 @@ it.each(['preview', 'refuse'] as const)(
     await cluster.until('b has recovered', () => verification.divergence?.isResolved);
     expect(verification.report).toContain('wallet.issue');
     expect(cluster.node('b').machines.get('wallet')).toMatchObject({ numbers: [2] });
+
+    // The leader has fresh code too, so the next call is equal.
+    const { divergence } = verification;
+    await cluster.during(wallet.issue());
+    await cluster.pass(500);
+    expect(verification.divergence).toBe(divergence);
   },
 );
 

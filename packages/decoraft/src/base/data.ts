@@ -126,3 +126,15 @@ export function findSecrets(data: unknown): readonly Secret[] {
   }
   return [...values].filter(isSecret);
 }
+
+/**
+ * Returns the bytes of binary data, with all NaNs of a float array in one representation. The bits of a NaN depend on
+ * the processor, and on how it was computed.
+ */
+export function normalizeNaN(value: object, bytes = getBytes(value)): Uint8Array {
+  if (!(value instanceof Float32Array || value instanceof Float64Array)) return bytes;
+  const { buffer } = bytes.slice();
+  const copy = value instanceof Float32Array ? new Float32Array(buffer) : new Float64Array(buffer);
+  for (let at = 0; at < copy.length; at++) if (Number.isNaN(copy[at])) copy[at] = Number.NaN;
+  return new Uint8Array(copy.buffer);
+}

@@ -89,7 +89,7 @@ export const GROUP_METHOD = {
   decideCall: 'decide-call',
   /** For operators: continues with the leader's state, although it differs. Takes `Divergence.index`. */
   acceptState: 'accept-state',
-  /** Like `offerSnapshot`, for a member that has diverged. Fails unless the snapshot has the requested index or more. */
+  /** Like `offerSnapshot`, for a member that has diverged. The snapshot is later than that member's state. */
   offerState: 'offer-state',
   /** Unary, to the leader: a `repair` proposal. Returns a `RepairResponse`. */
   repair: 'repair',

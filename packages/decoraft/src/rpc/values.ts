@@ -1,11 +1,11 @@
 import {
   DecoraftError,
   describeNonData,
-  getBytes,
   getDataKind,
   getErrorMessage,
   getErrorMessageWithoutCode,
   getMemoryClass,
+  normalizeNaN,
   IDENTIFIER,
   isWellFormed,
   MAX_VALUE_DEPTH,
@@ -106,7 +106,7 @@ function prepareObject(value: object, depth: number): unknown {
   if (kind === 'date') return value;
   if (kind === 'secret') return tag('secret', [prepare(readSecret(value as Secret), depth)], depth);
   if (kind === 'binary')
-    return tag('memory', [MEMORY_CLASSES.indexOf(getMemoryClass(value)!), getBytes(value)], depth);
+    return tag('memory', [MEMORY_CLASSES.indexOf(getMemoryClass(value)!), normalizeNaN(value)], depth);
   if (depth === MAX_VALUE_DEPTH) throwUnsupportedValue(`more than ${MAX_VALUE_DEPTH} levels deep`, depth);
   if (kind === 'array') return prepareArray(value as unknown[], depth);
   if (kind === 'object') return prepareRecord(value as Record<string, unknown>, depth);

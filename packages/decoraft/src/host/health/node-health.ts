@@ -69,6 +69,7 @@ export class NodeHealth {
   /** The time that the writes since the last punctual one have lost. */
   #latenessMs = 0;
   #isHandingOver = false;
+  #isRetiring = false;
 
   constructor(options: NodeHealthOptions) {
     this.#options = options;
@@ -116,6 +117,11 @@ export class NodeHealth {
     this.#peers.set(message.from, { diskDelayMs, isSick, settled, ageMs: 0 });
   }
 
+  /** Keeps leadership away from this node until it stops, although it is well. */
+  retire(): void {
+    this.#isRetiring = true;
+  }
+
   /** On a leader: the condition of another member. */
   getCondition(id: string): 'well' | 'sick' | 'silent' {
     const peer = this.#peers.get(id);
@@ -141,7 +147,7 @@ export class NodeHealth {
   }
 
   get #avoidsLeadership(): boolean {
-    return this.isSick || this.#options.hasDiverged();
+    return this.isSick || this.#isRetiring || this.#options.hasDiverged();
   }
 
   get #leaderIndex(): number {

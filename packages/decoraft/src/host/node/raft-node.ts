@@ -267,6 +267,13 @@ export class RaftNode implements NodeView {
     return this.leadership.isElected;
   }
 
+  /** Whether this node leads, and all other voters that respond have probably diverged. */
+  get hasOnlyState(): boolean {
+    if (!this.isLeader || this.verification.report === undefined) return false;
+    const conditions = this.voters.filter((id) => id !== this.id).map((id) => this.health.getCondition(id));
+    return conditions.includes('sick') && !conditions.includes('well');
+  }
+
   /** Whether this leader holds back due work, because it expects a switch to newer code: see `SwitchWait`. */
   get defersWork(): boolean {
     return this.#options.defersWork?.() ?? false;

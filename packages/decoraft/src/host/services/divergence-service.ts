@@ -9,15 +9,28 @@ import type { StateRequest } from '../verification/state-fetcher.js';
 import { checkSender } from './peer-service.js';
 
 export function listDivergenceMethods(host: GroupHost): readonly Method[] {
-  function offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+  /** For each member, its last request and the applied index then. An earlier state could precede calls that differ. */
+  const offers = new Map<string, { readonly minIndex: number; readonly index: number }>();
+
+  async function offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(host);
-    const { cause, index, member } = decodeValue(payload) as StateRequest;
+    const { cause, member, minIndex } = decodeValue(payload) as StateRequest;
     checkSender(node, member, call);
-    node.verification.assertUsable();
-    if (node.replica.appliedIndex < index)
-      throw createRefusal('Unavailable', `it has not applied entry ${index} yet`);
-    node.verification.noteUnrepeatable(index);
-    node.verification.noteReport(member.id, cause);
+    const { replica, verification } = node;
+    if (node.isLeader && node.status().lastIndex < minIndex)
+      await node.proposer.proposeOwn({ kind: 'advance-time' });
+    verification.assertUsable();
+    if (replica.appliedIndex < minIndex)
+      throw createRefusal('Unavailable', `it has not applied entry ${minIndex} yet`);
+    verification.noteReport(member.id, cause);
+    // A large snapshot outlasts the request. The repeated request must not start another one.
+    if (offers.get(member.id)?.minIndex !== minIndex) {
+      // The cause may be a variable of a module in this process, which would spoil each copy.
+      replica.reloadCode();
+      offers.set(member.id, { minIndex, index: replica.appliedIndex });
+    }
+    const { index } = offers.get(member.id)!;
+    verification.noteUnrepeatable(index);
     return node.snapshots.offer(member.id, index);
   }
 
@@ -50,9 +63,19 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
   ];
 }
 
-/** Shows a divergence in the node's log, its probes and the status of its group. */
+/** Protects the last right state, and shows a divergence in the node's log, its probes and the status of its group. */
 export function createDivergenceDuty(group: string): Duty {
+  let isSaving = false;
   return {
+    maintain({ hasOnlyState, snapshots }) {
+      if (isSaving || !hasOnlyState || !snapshots.hasUnsavedCalls || snapshots.isFailing) return;
+      // After a crash, even this node might not reach its state again. The snapshot logs its own failure.
+      isSaving = true;
+      void snapshots
+        .renew()
+        .catch(() => undefined)
+        .then(() => (isSaving = false));
+    },
     waits({ fetcher, isElected, verification: { divergence } }) {
       if (!divergence || divergence.isResolved) return [];
       const lastResort = `if no member has it, run \`${formatAcceptCommand(group, divergence.index)}\``;

@@ -20,7 +20,7 @@ const RECOVERY_MS = 60_000;
 export interface StateRequest {
   readonly member: MemberIdentity;
   /** The lowest index that the snapshot may have. */
-  readonly index: number;
+  readonly minIndex: number;
   /** See `Divergence.description`. */
   readonly cause: string;
 }
@@ -123,11 +123,10 @@ export class StateFetcher {
   async #downloadFrom(address: string): Promise<SnapshotMetadata> {
     const { node, ports, receiver, service, verification } = this.#options;
     const { signal } = this.#stopping;
-    // An earlier snapshot could precede further calls that differ.
-    const index = Math.max(node.status().commit, node.replica.visibleIndex + 1);
+    const minIndex = node.replica.visibleIndex + 1;
     const call = { address, service, signal, method: GROUP_METHOD.offerState };
     const member = { cluster: node.cluster, disk: node.disk, id: node.id };
-    const request: StateRequest = { member, index, cause: verification.divergence!.description };
+    const request: StateRequest = { member, minIndex, cause: verification.divergence!.description };
     const offer = await requestOffer(ports, call, encodeValue(request));
     if (receiver.isDownloading) throw new DecoraftError('Cancelled', 'the leader is sending a snapshot');
     await receiver.download(offer, signal);

@@ -1,8 +1,11 @@
-import { getErrorMessage, withTimeout } from '../../base/index.js';
+import { getErrorMessage, sleep, withTimeout } from '../../base/index.js';
 import { type HostPorts, listMembers, type RaftNode } from '../../host/index.js';
 
 /** Without a majority, no entry commits. */
 const DIGEST_TIMEOUT_MS = 500;
+/** The time in which the other members may copy the state, if they all have diverged. */
+const COPY_TIMEOUT_MS = 3_000;
+const POLL_MS = 50;
 /** Below the 10 s after which Docker kills a process that it stops. */
 const CLOSING_SNAPSHOT_TIMEOUT_MS = 5_000;
 
@@ -25,9 +28,12 @@ interface ClosingNode {
  * call again. The node still votes and forwards.
  */
 export async function prepareStop({ flush, hasStopped, node, ports, server }: ClosingNode): Promise<void> {
+  const { hasOnlyState } = node;
+  if (hasOnlyState) node.health.retire();
   const transfer = logDigest(node, ports).then(() => transferLeadership(node, ports));
   closingTransfers.set(server, closingTransfers.get(server)?.then(() => transfer) ?? transfer);
   await transfer;
+  if (hasOnlyState) await untilCopied(node, ports);
   await flush();
   if (hasStopped() || node.verification.hasDiverged || !node.snapshots.hasUnsavedCalls) return;
   const hasKeptLeadership = node.isLeader;
@@ -36,6 +42,17 @@ export async function prepareStop({ flush, hasStopped, node, ports, server }: Cl
   await takeClosingSnapshot(node, ports);
   // The node may have been elected in the meantime.
   if (!hasKeptLeadership) await transferLeadership(node, ports);
+}
+
+async function untilCopied({ health }: RaftNode, { clock, logger }: HostPorts): Promise<void> {
+  for (let waitedMs = 0; waitedMs < COPY_TIMEOUT_MS; waitedMs += POLL_MS) {
+    if (health.hasServingLeader) return;
+    await sleep(clock, POLL_MS);
+  }
+  logger.log(
+    'warn',
+    'no other member has the acknowledged state; the group waits until this node starts again',
+  );
 }
 
 /** Best effort: otherwise a restore cannot verify the last calls. */

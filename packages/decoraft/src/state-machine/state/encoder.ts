@@ -8,6 +8,7 @@ import {
   NO_BYTES,
   readSecret,
   unreachable,
+  normalizeNaN,
 } from '../../base/index.js';
 import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
 import {
@@ -59,15 +60,6 @@ class SharedBufferViews {
     }
     return undefined;
   }
-}
-
-/** Returns the bytes of a float array with all NaNs in one representation; `undefined` for other memory. */
-function normalizeNaN(value: object, bytes: Uint8Array): Uint8Array | undefined {
-  if (!(value instanceof Float32Array || value instanceof Float64Array)) return undefined;
-  const { buffer } = bytes.slice();
-  const copy = value instanceof Float32Array ? new Float32Array(buffer) : new Float64Array(buffer);
-  for (let at = 0; at < copy.length; at++) if (Number.isNaN(copy[at])) copy[at] = Number.NaN;
-  return new Uint8Array(copy.buffer);
 }
 
 /** Growing a Map to this size blocks the event loop for about 50 ms. Smaller Maps would need more lookups. */
@@ -408,10 +400,7 @@ export class StateEncoder {
     if (bytes.length > MAX_BYTES)
       this.#reject(owner, segment, 'holds 4 GiB of memory or more, which is above the limit');
     this.#memories.note(memory, { owner, segment });
-    this.#writer
-      .u8(TAG.memory)
-      .u8(code)
-      .bytes(normalizeNaN(value, bytes) ?? bytes);
+    this.#writer.u8(TAG.memory).u8(code).bytes(normalizeNaN(value, bytes));
   }
 
   /**

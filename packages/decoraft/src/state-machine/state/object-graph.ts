@@ -1,5 +1,5 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
-import { areEqualBytes, getBytes, hasDataPrototype, isSecret } from '../../base/index.js';
+import { areEqualBytes, getBytes, hasDataPrototype, isSecret, normalizeNaN } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { isOrdinaryClass } from './private-fields.js';
 
@@ -77,7 +77,8 @@ export function saveContent(value: object): SavedContent {
   const bytes = getBytes(value);
   const copy = bytes.slice();
   return {
-    hasChanged: () => !areEqualBytes(bytes, copy),
+    hasChanged: () =>
+      !areEqualBytes(bytes, copy) && !areEqualBytes(normalizeNaN(value), normalizeNaN(value, copy)),
     restore() {
       if (bytes.length > 0) bytes.set(copy);
     },
@@ -104,7 +105,7 @@ export class ShallowCopy {
   }
 
   /** Replaces the content of `target`, except for properties that are locked. */
-  writeTo(target: object, convert: (value: unknown) => unknown): void {
+  writeTo(target: object, convert: (value: unknown, key?: PropertyKey) => unknown): void {
     if (this.#entries) (target as Collection).clear();
     for (const [key, value] of this.#entries ?? [])
       insert(target as Collection, convert(key), convert(value));
@@ -116,7 +117,7 @@ export class ShallowCopy {
       Reflect.defineProperty(
         target,
         key,
-        'value' in property ? { ...property, value: convert(property.value) } : property,
+        'value' in property ? { ...property, value: convert(property.value, key) } : property,
       );
     if (!this.#isExtensible) Object.preventExtensions(target);
   }

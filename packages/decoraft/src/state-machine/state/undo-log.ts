@@ -399,7 +399,7 @@ class FrozenHandler extends Handler<object> {
 
   #fill(copy: object): object {
     if (Object.isExtensible(copy))
-      new ShallowCopy(this.target).writeTo(copy, (value) => this.log.wrap(value, this));
+      new ShallowCopy(this.target).writeTo(copy, (value, key) => this.log.wrap(value, this, key));
     return copy;
   }
 }
@@ -507,6 +507,9 @@ class InstanceHandler extends ObjectHandler<object> {
 }
 
 class ArrayHandler extends ObjectHandler<unknown[]> {
+  /** Tells apart the paths of elements that were removed from the same position. */
+  #spliceCount = 0;
+
   override get(target: unknown[], key: string | symbol): unknown {
     const value = super.get(target, key);
     return typeof value === 'function' ? (ARRAY_METHODS.get(value) ?? value) : value;
@@ -542,8 +545,9 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const keptCount = target.length - from - removed.length;
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(target.length - keptCount))));
     target.splice(from, removed.length, ...stored);
+    this.#spliceCount += 1;
     log.noteWrite(this, [from, removed.length], stored);
-    return removed.map((item, at) => log.wrap(item, this, from + at));
+    return removed.map((item, at) => log.wrap(item, this, `${this.#spliceCount} ${from + at}`));
   }
 }
 

@@ -6,7 +6,14 @@
  * - {@link digestFields} takes the whole state, after code that has processed the whole state anyway.
  * - {@link digestSample} takes a bounded part of the state, if the writes may differ harmlessly.
  */
-import { compareText, getBytes, isSecret, readSecret } from '../../base/index.js';
+import {
+  compareText,
+  getBytes,
+  getMemoryClass,
+  isSecret,
+  normalizeNaN,
+  readSecret,
+} from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { Digest } from './digest.js';
 import { isState, type NamedMachine } from './machine-state.js';
@@ -17,6 +24,11 @@ const SAMPLED_PARTS = 256;
 /** A sample has this many characters of each string, and as many bytes of binary data. */
 const SAMPLED_LENGTH = 1_024;
 
+/**
+ * After this many characters, further strings only count by their lengths. A loop that appends to a string stores
+ * each of its versions, and hashing all of them would take quadratic time.
+ */
+const MAX_CHARACTERS = 2 ** 23;
 /** Hashing this many bytes again is cheaper than remembering that they were hashed. */
 const SMALL_BYTES = 512;
 
@@ -70,7 +82,9 @@ type FindPath = (object: object) => Path | undefined;
 /** An object that was already stored counts by its path, so the cost does not depend on the size of the state. */
 export function digestWrites(digest: Digest, writes: readonly Write[], findPath: FindPath): void {
   const walk = new ValueWalk(digest, findPath);
-  for (const { key, path, value } of writes) {
+  // The last writes come first, because they stay, and the walk limits its work.
+  for (let at = writes.length - 1; at >= 0; at--) {
+    const { key, path, value } = writes[at]!;
     if (path) digest.addWord(hashPath(path));
     walk.add(key);
     walk.add(value);
@@ -94,6 +108,7 @@ class ValueWalk {
   readonly #findPath: FindPath | undefined;
   readonly #maxLength: number;
   #partsLeft: number;
+  #charactersLeft = MAX_CHARACTERS;
   /** The objects to visit, with their numbers. Created on first use: many commands store only primitives. */
   #objects: Map<object, number> | undefined;
 
@@ -116,8 +131,9 @@ class ValueWalk {
   add(value: unknown): void {
     const digest = this.#digest;
     if (typeof value === 'number') digest.addWord(TAG.number).addNumber(value);
-    else if (typeof value === 'string') digest.addWord(TAG.string).addText(this.#shorten(value));
-    else if (value instanceof Uint8Array && value.length <= SMALL_BYTES) this.#addBytes(value);
+    else if (typeof value === 'string') this.#addText(value);
+    else if (value instanceof Uint8Array && value.length <= SMALL_BYTES)
+      digest.addWord(TAG.binary).addBytes(value);
     else if (isReference(value)) this.#addReference(value);
     else
       digest
@@ -130,14 +146,20 @@ class ValueWalk {
     if (this.#objects) for (const object of this.#objects.keys()) this.#addContents(object);
   }
 
-  #shorten(text: string): string {
-    return text.length > this.#maxLength ? text.slice(-this.#maxLength) : text;
+  #addText(text: string): void {
+    const digest = this.#digest.addWord(TAG.string);
+    if (this.#charactersLeft <= 0) return void digest.addWord(text.length);
+    const part = text.length > this.#maxLength ? text.slice(-this.#maxLength) : text;
+    this.#charactersLeft -= part.length;
+    digest.addText(part);
   }
 
-  #addBytes(bytes: Uint8Array): void {
+  #addMemory(memory: object): void {
+    const bytes = normalizeNaN(memory, getBytes(memory).subarray(0, this.#maxLength));
     this.#digest
       .addWord(TAG.binary)
-      .addBytes(bytes.length > this.#maxLength ? bytes.subarray(0, this.#maxLength) : bytes);
+      .addText(getMemoryClass(memory)?.name ?? '')
+      .addBytes(bytes);
   }
 
   #addReference(object: object): void {
@@ -171,7 +193,7 @@ class ValueWalk {
     else if (kind === 'plain') this.#addProperties(object as Properties);
     else if (kind === 'collection') this.#addEntries(object as Collection);
     else if (kind === 'date') digest.addWord(TAG.date).addNumber((object as Date).getTime());
-    else if (kind === 'binary') this.#addBytes(getBytes(object));
+    else if (kind === 'binary') this.#addMemory(object);
     else if (isSecret(object)) digest.addWord(TAG.secret).addText(readSecret(object));
   }
 
