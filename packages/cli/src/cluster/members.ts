@@ -225,8 +225,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
 }
 
 function describeStatus(status: Status, ailingGroups: number): readonly string[] {
-  const { backup, failureTolerance, healthy, leader, machines, members, undecidedIndex, upgradesHeld } =
-    status;
+  const { backup, failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
     ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
@@ -260,36 +259,36 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   if (leader && failureTolerance === 0)
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
-  const unsavedIds = members.filter(({ snapshotsFail }) => snapshotsFail).map(({ id }) => id);
-  const sickIds = members.filter(({ sick }) => sick).map(({ id }) => id);
-  const divergedIds = members
-    .filter(({ divergence }) => divergence?.isResolved === false)
-    .map(({ id }) => id);
-  if (divergedIds.length > 0 && members.some(({ state }) => state === 'leader'))
-    lines.push(
-      `Degraded: the state of ${divergedIds.join(' and ')} differs. Make the named code deterministic.`,
-    );
-  else if (divergedIds.length > 0)
-    lines.push(
-      'Blocked: no leader has the acknowledged state. Start all nodes, or see `decoraft accept --help`.',
-    );
-  else if (healthy && members.some(({ divergence }) => divergence))
-    lines.push(`All members follow ${leader}, but a state had differed. Make the named code deterministic.`);
-  else if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
-  else if (healthy && ailingGroups > 0)
-    lines.push(`All members follow ${leader}, but ${ailingGroups} group(s) need attention.`);
-  else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
-  else if (leader && undecidedIndex !== null)
-    lines.push(`Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`);
-  else if (leader && sickIds.length > 0)
-    lines.push(
-      `Degraded: the disk of ${sickIds.join(' and ')} is full or slow. Repair it, or replace the node.`,
-    );
-  else if (leader && unsavedIds.length > 0)
-    lines.push(`Degraded: on ${unsavedIds.join(' and ')}, ${FAILING_SNAPSHOTS}.`);
-  else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
-  else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
-  return lines;
+  return [...lines, healthy ? summarizeHealthy(status, ailingGroups) : summarizeProblem(status)];
+}
+
+function summarizeHealthy({ backup, leader, members }: Status, ailingGroups: number): string {
+  if (members.some(({ divergence }) => divergence))
+    return `All members follow ${leader}, but a state had differed. Make the named code deterministic.`;
+  if (backup?.problem) return `All members follow ${leader}, but the backup fails.`;
+  if (ailingGroups > 0) return `All members follow ${leader}, but ${ailingGroups} group(s) need attention.`;
+  return `Healthy: all members follow ${leader}.`;
+}
+
+/** Names the most urgent problem, and the next step. */
+function summarizeProblem({ leader, members, undecidedIndex }: Status): string {
+  const listIds = (isAffected: (member: Status['members'][number]) => boolean): string =>
+    members
+      .filter(isAffected)
+      .map(({ id }) => id)
+      .join(' and ');
+  const divergedIds = listIds(({ divergence }) => divergence?.isResolved === false);
+  const sickIds = listIds(({ sick }) => sick);
+  const unsavedIds = listIds(({ snapshotsFail }) => snapshotsFail);
+  if (divergedIds && !members.some(({ state }) => state === 'leader'))
+    return 'Blocked: no leader has the acknowledged state. Start all nodes, or see `decoraft accept --help`.';
+  if (!leader) return 'No leader: commands fail. Start or reconnect a majority of the voters.';
+  if (undecidedIndex !== null)
+    return `Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`;
+  if (divergedIds) return `Degraded: the state of ${divergedIds} differs. Make the named code deterministic.`;
+  if (sickIds) return `Degraded: the disk of ${sickIds} is full or slow. Repair it, or replace the node.`;
+  if (unsavedIds) return `Degraded: on ${unsavedIds}, ${FAILING_SNAPSHOTS}.`;
+  return `Degraded: not all members follow ${leader}. Start them, or read their logs.`;
 }
 
 function describeHold(isHeld: boolean): string {
