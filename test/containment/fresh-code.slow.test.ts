@@ -1,5 +1,6 @@
 /** A call that is stopped within a library must not change what later calls calculate. */
 import type { StateMachine } from 'decoraft';
+import { REFLECTION_SERVICE, ReflectionClient } from 'decoraft/client';
 import { callGuard, detectFault, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
@@ -177,6 +178,15 @@ describe.each(['plain', 'derived', 'saved', 'plain-entities', 'derived-entities'
         expect(await cluster.during(amounts.next())).toMatchObject({ value: 7.25 });
       },
     );
+
+    it('has the same operations for tools after a stopped call', async () => {
+      const { ada, cluster, mallory } = await startWithBills();
+      const reflection = new ReflectionClient(await cluster.connect(), REFLECTION_SERVICE);
+      const before = await cluster.during(reflection.describe(name));
+      await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+      await cluster.during(ada.read(0));
+      expect(await cluster.during(reflection.describe(name))).toEqual(before);
+    });
 
     it('gives the second try of a call fresh code', async () => {
       const { ada, cluster } = await startWithBills();

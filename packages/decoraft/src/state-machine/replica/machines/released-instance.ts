@@ -11,6 +11,7 @@ import {
   type BundledClass,
   type ClassDefinition,
   constructAsRecorded,
+  constructLike,
   getArguments,
   getDefinition,
 } from './definition.js';
@@ -35,6 +36,13 @@ export function createReleasedInstance(original: StateMachine, bundled: BundledC
   originals.set(released, original);
   if (!options) forwardFields(original, released, definition);
   return copyFormerNames(original, released);
+}
+
+/** Returns an instance of the current evaluation, with the arguments, options and former names of a running one. */
+export function createFreshInstance(old: StateMachine): StateMachine {
+  const options = getEntityOptions(old);
+  const type = getCurrentClass(old.constructor as BundledClass);
+  return copyFormerNames(old, options ? entities(type, options) : constructLike(old));
 }
 
 /** Makes `fresh` the running instance of the original for which `old` has run. */

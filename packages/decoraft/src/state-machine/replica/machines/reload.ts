@@ -7,10 +7,9 @@
 import type { StateMachine } from '../../api/machine.js';
 import { callRestoredHook, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
-import { constructLike } from './definition.js';
 import { takeState } from './migration.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
-import { replaceInstance } from './released-instance.js';
+import { createFreshInstance, replaceInstance } from './released-instance.js';
 import { encodeDiscarded } from './own-snapshots.js';
 
 export interface ReloadOptions {
@@ -28,7 +27,7 @@ export interface ReloadOptions {
  */
 export function reloadInstance(machine: RegisteredMachine, { bindEvents, keepsState }: ReloadOptions): void {
   const old = machine.instance;
-  const instance = constructLike(old);
+  const instance = createFreshInstance(old);
   const { inputs } = validateMachine(machine.name, instance, machine.entityOptions);
   const fresh = { ...machine, instance, inputs };
   bindEvents(fresh);
