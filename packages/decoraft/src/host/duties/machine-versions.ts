@@ -148,6 +148,11 @@ export class MachineUpgradeCoordinator implements Duty {
     return this.#waiting;
   }
 
+  /** Unlike {@link waiting}, this ends with the switch, and not with the next round. */
+  isWaiting(node: RaftNode): boolean {
+    return this.#waiting.length > 0 && this.#hasDueUpgrades(node, this.#used);
+  }
+
   waits(node: RaftNode): readonly Wait[] {
     return this.#waiting.flatMap((pending) => {
       const { members } = pending;

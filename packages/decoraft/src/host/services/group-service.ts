@@ -246,7 +246,7 @@ export class GroupService implements Service {
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
-      hasPendingUpgrades: this.#upgrades.waiting.length > 0,
+      hasPendingUpgrades: this.#upgrades.isWaiting(node),
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),
     };

@@ -1,11 +1,19 @@
 import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import { callPeer } from '../../host/index.js';
 import { chooseParent } from '../../placement/index.js';
-import { DEFAULT_GROUP, getRootGroup, GROUP_METHOD, type GroupInfo } from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
+import {
+  DEFAULT_GROUP,
+  getRootGroup,
+  GROUP_METHOD,
+  type GroupInfo,
+  groupServiceName,
+} from '../../protocol/index.js';
+import { decodeValue, serviceId } from '../../rpc/index.js';
 import { getEntityOptions, type StateMachine } from '../../state-machine/index.js';
 import type { ClusterView } from './cluster-view.js';
 
 const TIMEOUT_MS = 10_000;
+const MEMBER_TIMEOUT_MS = 1_000;
 
 /** The machines of `main` and of each placed group that is not a child. */
 type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<string, StateMachine> }[];
@@ -14,13 +22,28 @@ type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<s
 export async function startSplit(view: ClusterView, name: string, roots: Roots): Promise<string[]> {
   const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, roots));
   const response = await view.callLeader(parent, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
-  const { areUpgradesHeld, hasPendingUpgrades, lastIndex } = decodeValue(response) as GroupInfo;
+  const info = decodeValue(response) as GroupInfo;
+  // Only the nodes with the new build know of an upgrade.
+  const infos = [info, ...(await queryMembers(view, parent, info))];
   // A new group starts with the versions of its members, which may be newer than those of its parent.
-  if (areUpgradesHeld || hasPendingUpgrades) {
+  if (info.areUpgradesHeld || infos.some(({ hasPendingUpgrades }) => hasPendingUpgrades)) {
     const message = `cannot split ${parent} during an upgrade; release the upgrades, and wait until all nodes run the same build`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  return (await view.connectToTable(TIMEOUT_MS)).split(parent, lastIndex);
+  return (await view.connectToTable(TIMEOUT_MS)).split(parent, info.lastIndex);
+}
+
+/** Returns the views of the other members that respond. */
+async function queryMembers({ main }: ClusterView, group: string, info: GroupInfo): Promise<GroupInfo[]> {
+  const service = serviceId(groupServiceName(group));
+  const call = { service, method: GROUP_METHOD.info, payload: NO_BYTES, timeoutMs: MEMBER_TIMEOUT_MS };
+  const others = info.members.filter(({ id }) => id !== info.id);
+  const responses = await Promise.allSettled(
+    others.map(({ address }) => callPeer(main.groupStatus.ports, { ...call, address })),
+  );
+  return responses.flatMap((response) =>
+    response.status === 'fulfilled' ? (decodeValue(response.value) as GroupInfo) : [],
+  );
 }
 
 /** Finds a group with entities by its own name, or by theirs. */
