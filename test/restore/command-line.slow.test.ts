@@ -105,7 +105,9 @@ describe('decoraft replay', () => {
     expect(checked.errors).toContain(
       `counter.add in ${/entry \d+/.exec(output)![0]} differed from its first run`,
     );
-    expect((await run('replay', 'backup', '--ignore-hashes')).output).toContain('add(1) → 32');
+    const unchecked = await run('replay', 'backup', '--ignore-hashes');
+    expect(unchecked.output).toContain('add(1) → 32');
+    expect(unchecked.errors).toContain('Nothing is compared');
     expect(checked.code).toBe(1);
   });
 

@@ -30,6 +30,7 @@ export const acceptCommand = defineClusterCommand({
       const lines = [
         `nothing was changed; pass --force to continue although ${divergence.description}.`,
         RISK,
+        'To review them later, copy the data directory of a stopped node first: accepting removes them from the log.',
         ...silent.map(
           ({ id }) => `If you can, start node ${id} instead: it may have the acknowledged state.`,
         ),

@@ -262,9 +262,11 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   return [...lines, healthy ? summarizeHealthy(status, ailingGroups) : summarizeProblem(status)];
 }
 
+const AFTER_DIVERGENCE = 'Unless another version of Node.js was the cause, correct the named code.';
+
 function summarizeHealthy({ backup, leader, members }: Status, ailingGroups: number): string {
   if (members.some(({ divergence }) => divergence))
-    return `All members follow ${leader}, but a state had differed. Make the named code deterministic.`;
+    return `All members follow ${leader}, but a state had differed. ${AFTER_DIVERGENCE}`;
   if (backup?.problem) return `All members follow ${leader}, but the backup fails.`;
   if (ailingGroups > 0) return `All members follow ${leader}, but ${ailingGroups} group(s) need attention.`;
   return `Healthy: all members follow ${leader}.`;
@@ -281,11 +283,11 @@ function summarizeProblem({ leader, members, undecidedIndex }: Status): string {
   const sickIds = listIds(({ sick }) => sick);
   const unsavedIds = listIds(({ snapshotsFail }) => snapshotsFail);
   if (divergedIds && !members.some(({ state }) => state === 'leader'))
-    return 'Blocked: no leader has the acknowledged state. Start all nodes, or see `decoraft accept --help`.';
+    return 'Blocked: no leader has the acknowledged state. Start all nodes, and one with the Node.js of the first run. The last resort is `decoraft accept`.';
   if (!leader) return 'No leader: commands fail. Start or reconnect a majority of the voters.';
   if (undecidedIndex !== null)
     return `Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`;
-  if (divergedIds) return `Degraded: the state of ${divergedIds} differs. Make the named code deterministic.`;
+  if (divergedIds) return `Degraded: the state of ${divergedIds} differs. ${AFTER_DIVERGENCE}`;
   if (sickIds) return `Degraded: the disk of ${sickIds} is full or slow. Repair it, or replace the node.`;
   if (unsavedIds) return `Degraded: on ${unsavedIds}, ${FAILING_SNAPSHOTS}.`;
   return `Degraded: not all members follow ${leader}. Start them, or read their logs.`;

@@ -123,6 +123,10 @@ function withProgress(given: Terminal): Pick<Invocation<object>, 'showProgress' 
   };
 }
 
+/** The warning for `--ignore-hashes`. */
+export const UNCOMPARED_RESULTS =
+  'Nothing is compared: calls may have other results here than their callers have received.';
+
 /** Whether a chain is one snapshot without entries, as `decoraft backup` writes it. */
 export function isOnlySnapshot({ end, starts: [start] }: Chain): boolean {
   return start.open !== undefined && start.index === end.index;

@@ -32,6 +32,7 @@ import {
   type Invocation,
   parseIndex,
   parseBeginning,
+  UNCOMPARED_RESULTS,
   withReplay,
 } from './history-command.js';
 import { findSpans } from './spans.js';
@@ -128,6 +129,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     if (options.candidate ?? options.keys ?? options.save) return findVictims(invocation);
     const spans = await findSpans(invocation);
     await warnOfErasures(invocation, spans);
+    if (options.ignoreHashes) terminal.printError(UNCOMPARED_RESULTS);
     const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
     if (options.get) {

@@ -12,7 +12,13 @@ import { resolve } from 'node:path';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';
-import { addSelection, defineHistoryCommand, isOnlySnapshot, parseList } from './history-command.js';
+import {
+  addSelection,
+  defineHistoryCommand,
+  isOnlySnapshot,
+  parseList,
+  UNCOMPARED_RESULTS,
+} from './history-command.js';
 
 interface RestoreFlags extends Selection {
   readonly to: string;
@@ -97,7 +103,8 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       print(`${group} went back ${span}, to fit ${setback.group}. Its later commands are lost.`);
     }
     print(`\nRestored ${to} as the new cluster ${clusterId}. The backup is of cluster ${sourceClusterId}.`);
-    if (groups.some(({ sourceIndex, verifiedIndex }) => verifiedIndex < sourceIndex))
+    if (ignoreHashes) print(UNCOMPARED_RESULTS);
+    else if (groups.some(({ sourceIndex, verifiedIndex }) => verifiedIndex < sourceIndex))
       print(
         'No hash covers the last entries: the state is only right if your classes run them as the cluster did.',
       );

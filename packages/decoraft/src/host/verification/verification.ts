@@ -183,7 +183,7 @@ export class Verification {
     if (this.hasDiverged) return;
     this.divergence = { index, description, isResolved: false };
     this.noteReport(node.id, description);
-    logger.log('error', `this node has diverged, and answers no calls: ${description}`, { index });
+    logger.log('error', `this node has diverged, and runs no calls itself: ${description}`, { index });
     onChange();
     this.#wake();
   }
