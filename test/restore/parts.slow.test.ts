@@ -197,10 +197,11 @@ describe('the command line', { tags: 'long' }, () => {
     const replay = (flags: string) => decoraft(`replay data --app app.mjs ${flags}`);
     const listIndexes = async (flags: string) => (await replay(flags)).match(/\d+(?=  20.*wallets\.)/g) ?? [];
     const deposits = await listIndexes('--grep deposit');
-    expect(deposits, await replay('--grep deposit')).toHaveLength(4);
-    expect(await listIndexes(`--group bank --from ${deposits[2]}`)).toHaveLength(3);
-    expect(await replay(`--group bank --show ${deposits[3]}`)).toMatch(/^0: .*balance.*1_?028/s);
-    expect(await replay(`--group bank --before ${deposits[3]} --json --get wallets.read ${MOVES}`)).toContain(
+    // The history of the child begins with the snapshot of its previous stop, after the second transfer.
+    expect(deposits, await replay('--grep deposit')).toHaveLength(3);
+    expect(await listIndexes(`--group bank --from ${deposits[1]}`)).toHaveLength(3);
+    expect(await replay(`--group bank --show ${deposits[2]}`)).toMatch(/^0: .*balance.*1_?028/s);
+    expect(await replay(`--group bank --before ${deposits[2]} --json --get wallets.read ${MOVES}`)).toContain(
       '1021',
     );
     for (const mode of ['--check', '--against app.mjs'])
