@@ -1,6 +1,6 @@
 /** The way back from a bad deployment, with real releases, three processes and the command line. */
 import { connect } from 'decoraft/client';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { call } from '../swarm/feature.js';
 import { Project } from './project.js';
@@ -17,15 +17,18 @@ export class Till extends StateMachine {
 const PROGRAM = `import { startNode } from 'decoraft/server';
 import { Till } from './generated/operations.js';
 const [id, dataDir, peers = '{}'] = process.argv.slice(2);
-await startNode({ id, dataDir, peers: JSON.parse(peers), machines: { till: new Till() } });`;
+await startNode({ id, dataDir, insecure: true, peers: JSON.parse(peers), machines: { till: new Till() } });`;
 
 it('the previous build names the rollback, and starts node by node after it', { tags: 'long' }, async () => {
+  // In development, the previous build would find the bad release among the drafts of its project.
+  vi.stubEnv('NODE_ENV', 'production');
   const project = new Project({ [FILE]: TILL, 'node.ts': PROGRAM });
   const peers = await freePeers();
   const addresses = Object.values(peers);
   const nodes = new Map<string, NodeProcess>();
   onTestFinished(async () => {
     await Promise.all(Array.from(nodes.values(), (node) => node.kill()));
+    vi.unstubAllEnvs();
     project.remove();
   });
   const build = (name: string) => project.decoraft('release').then(() => project.bundle('node.ts', name));
