@@ -2,7 +2,7 @@
 import type { ByteReader, ByteWriter } from '../base/index.js';
 import { DEFAULT_GROUP } from './ids.js';
 
-/** What the calls up to some entry did when a leader ran them first. */
+/** A leader's record of the calls up to some entry. Every later run of those calls is compared with it. */
 export interface FirstRun {
   /** See `CallDigest`. */
   readonly digest: number;

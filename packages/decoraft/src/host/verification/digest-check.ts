@@ -10,7 +10,7 @@ import type { Entry } from '../../raft/index.js';
 import type { Replica } from '../../state-machine/index.js';
 import { hasProposal } from '../containment/settlement.js';
 
-/** Limits the memory of a replica that is far behind. Any later digest also shows a difference. */
+/** A replica that lags keeps at most this many digests. It may drop them, because a later one covers their calls. */
 const MAX_EXPECTED = 100_000;
 const MAX_NAMED_METHODS = 10;
 
