@@ -20,8 +20,12 @@ let exchange: Exchange | undefined;
 const originals: unknown[] = [];
 /** True from before the first write until after the last, because a timeout may end a nested call anywhere. */
 let isExchanged = false;
+/** Set only while all replacements are in place. A nested call of the same release then writes nothing. */
+let installed: Constructors | undefined;
 
 export function installMethods(constructors: Constructors): void {
+  if (constructors === installed) return;
+  installed = undefined;
   exchange ??= createExchange();
   const { read, replacements, write } = exchange;
   if (!isExchanged) read(originals);
@@ -29,9 +33,11 @@ export function installMethods(constructors: Constructors): void {
   replacements[0] = constructors.Date;
   replacements[1] = constructors.Function;
   write(replacements);
+  installed = constructors;
 }
 
 export function restoreMethods(): void {
+  installed = undefined;
   if (isExchanged) exchange!.write(originals);
   isExchanged = false;
 }

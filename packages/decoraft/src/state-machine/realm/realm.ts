@@ -89,7 +89,7 @@ export function runInRealm<Result>(realm: Realm | undefined, sources: Sources, c
   const outerSources = exchangeSources(sources);
   const pools = sources.fillSecret && realm?.pools;
   try {
-    if (realm !== outerRealm) switchTo(realm);
+    switchTo(realm);
     pools?.empty();
     return code();
   } finally {
