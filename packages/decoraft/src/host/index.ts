@@ -42,7 +42,7 @@ export {
   type InitialVote,
   type PeerBootstrapResponse,
 } from './members/bootstrap.js';
-export { callPeer } from './peers/call-peer.js';
+export { callPeer, fetchGroupInfo } from './peers/call-peer.js';
 export {
   chooseRestoredIndex,
   createRestoredClusterId,

@@ -1,12 +1,11 @@
-import { NO_BYTES, type Wait } from '../../base/index.js';
-import { getNodeName, GROUP_METHOD, type GroupInfo } from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
+import type { Wait } from '../../base/index.js';
+import { getNodeName, type GroupInfo } from '../../protocol/index.js';
 import { getMemberIds } from '../common/members.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
 import { getLocalSupportedVersions, hashOperationTable } from '../members/supported-versions.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { callPeer } from '../peers/call-peer.js';
+import { fetchGroupInfo } from '../peers/call-peer.js';
 import type { Duty } from './duty.js';
 import type { MachineUpgradeCoordinator } from './machine-versions.js';
 
@@ -99,10 +98,9 @@ export class SwitchWait implements Duty {
     const address = node.members.findAddress(id);
     if (address === undefined) return;
     const timeoutMs = 2 * getElectionTimeoutMs(settings);
-    const call = { address, service, method: GROUP_METHOD.info, payload: NO_BYTES, timeoutMs };
     this.#queried.add(id);
     try {
-      const info = decodeValue(await callPeer(ports, call)) as GroupInfo;
+      const info = await fetchGroupInfo(ports, { address, service, timeoutMs });
       const isMember = info.cluster === node.cluster && info.id === getNodeName(id);
       if (isMember && info.awaitedBuild !== this.#getBuild(node)) this.#hasEnded = true;
     } catch {

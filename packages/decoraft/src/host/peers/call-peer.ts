@@ -1,7 +1,10 @@
-import { DecoraftError, onAbort } from '../../base/index.js';
-import { methodId } from '../../rpc/index.js';
+import { DecoraftError, NO_BYTES, onAbort } from '../../base/index.js';
+import { GROUP_METHOD, type GroupInfo } from '../../protocol/index.js';
+import { decodeValue, methodId } from '../../rpc/index.js';
 import type { Channels, HostPorts } from '../common/ports.js';
 import { reachPeer, toForwardingError } from './peer-errors.js';
+
+type PeerPorts = Pick<HostPorts, 'clock'> & { readonly channels: Pick<Channels, 'channel'> };
 
 export interface PeerCall {
   readonly address: string;
@@ -23,7 +26,7 @@ export interface PeerCall {
  *   signal aborts.
  */
 export async function callPeer(
-  { channels, clock }: Pick<HostPorts, 'clock'> & { readonly channels: Pick<Channels, 'channel'> },
+  { channels, clock }: PeerPorts,
   { address, isForwarded, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
 ): Promise<Uint8Array> {
   const ending = new AbortController();
@@ -47,4 +50,13 @@ export async function callPeer(
     timer.cancel();
     removeListener();
   }
+}
+
+/** Returns another node's view of a group. Throws like {@link callPeer}. */
+export async function fetchGroupInfo(
+  ports: PeerPorts,
+  peer: Pick<PeerCall, 'address' | 'service' | 'timeoutMs'>,
+): Promise<GroupInfo> {
+  const response = await callPeer(ports, { ...peer, method: GROUP_METHOD.info, payload: NO_BYTES });
+  return decodeValue(response) as GroupInfo;
 }

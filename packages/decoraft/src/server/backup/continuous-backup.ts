@@ -6,17 +6,16 @@ import {
   Uploader,
   UploadLimits,
 } from '../../archive/index.js';
-import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../../base/index.js';
-import { callPeer, type Duty, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
+import { type Clock, DecoraftError, is, parseOptions, withTimeout } from '../../base/index.js';
 import {
-  type BackupState,
-  DEFAULT_GROUP,
-  getNodeName,
-  GROUP_METHOD,
-  type GroupInfo,
-} from '../../protocol/index.js';
+  type Duty,
+  fetchGroupInfo,
+  type GroupMeters,
+  type HostPorts,
+  type RaftNode,
+} from '../../host/index.js';
+import { type BackupState, DEFAULT_GROUP, getNodeName, type GroupInfo } from '../../protocol/index.js';
 import { toIndex } from '../../raft/index.js';
-import { decodeValue } from '../../rpc/index.js';
 import type { NodeLog, ObjectStore } from '../../storage/index.js';
 
 /** The continuous backup of all groups of a node. Must be the same on all nodes. */
@@ -190,15 +189,8 @@ export class GroupBackup implements Duty {
     const { node, ports, service } = this.#group;
     const address = node?.leaderAddress;
     if (!node || node.isLeader || address === undefined) return this.state;
-    const call = {
-      address,
-      service,
-      method: GROUP_METHOD.info,
-      payload: NO_BYTES,
-      timeoutMs: LEADER_TIMEOUT_MS,
-    };
-    const response = await callPeer(ports, call).catch(() => undefined);
-    const info = response && (decodeValue(response) as GroupInfo);
+    const leader = { address, service, timeoutMs: LEADER_TIMEOUT_MS };
+    const info = await fetchGroupInfo(ports, leader).catch(() => undefined);
     if (info?.cluster !== node.cluster) return this.state;
     const { backup, id } = info;
     this.#leaderProblem = backup

@@ -1,5 +1,5 @@
 import { DecoraftError, NO_BYTES } from '../../base/index.js';
-import { callPeer } from '../../host/index.js';
+import { fetchGroupInfo } from '../../host/index.js';
 import { chooseParent } from '../../placement/index.js';
 import {
   DEFAULT_GROUP,
@@ -36,14 +36,12 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
 /** Returns the views of the other members that respond. */
 async function queryMembers({ main }: ClusterView, group: string, info: GroupInfo): Promise<GroupInfo[]> {
   const service = serviceId(groupServiceName(group));
-  const call = { service, method: GROUP_METHOD.info, payload: NO_BYTES, timeoutMs: MEMBER_TIMEOUT_MS };
+  const call = { service, timeoutMs: MEMBER_TIMEOUT_MS };
   const others = info.members.filter(({ id }) => id !== info.id);
   const responses = await Promise.allSettled(
-    others.map(({ address }) => callPeer(main.groupStatus.ports, { ...call, address })),
+    others.map(({ address }) => fetchGroupInfo(main.groupStatus.ports, { ...call, address })),
   );
-  return responses.flatMap((response) =>
-    response.status === 'fulfilled' ? (decodeValue(response.value) as GroupInfo) : [],
-  );
+  return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []));
 }
 
 /** Finds a group with entities by its own name, or by theirs. */
