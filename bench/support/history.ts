@@ -45,7 +45,7 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register('users', new KeyValue());
   const group = new GroupState(new MemberDirectory(), replica);
-  await Promise.all(logs.map((log) => bootstrapLog(log, members)));
+  await Promise.all(logs.map((log) => bootstrapLog(log, members, { clusterId: 'bench' })));
   for (const entry of logs[0]?.entries(toIndex(1), toIndex(members.length + 1), Infinity) ?? [])
     group.apply(entry);
   const activation = replica.upgrades.createFirstProposal();

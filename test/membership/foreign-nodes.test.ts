@@ -1,4 +1,4 @@
-import { deriveClusterId, encodeMessage, getClusterFingerprint } from 'decoraft/internal/host';
+import { encodeMessage, getClusterFingerprint, readFoundingId } from 'decoraft/internal/host';
 import { decodeResponse, encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { createConfiguration, type Index, type Message, nodeId, type Term } from 'decoraft/internal/raft';
 import { type Channel, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
@@ -31,7 +31,7 @@ beforeEach(async () => {
   follower = ['a', 'b', 'c'].find((id) => id !== leader) ?? '';
   const { clock, network: transport } = cluster;
   channel = await cluster.during(openChannel(cluster.address(follower), { transport, clock }));
-  const clusterId = deriveClusterId(cluster.node(leader).members);
+  const clusterId = readFoundingId(cluster.node(leader).log!);
   own = {
     cluster: getClusterFingerprint(clusterId),
     disk: cluster.node(leader).log?.diskId ?? 0,

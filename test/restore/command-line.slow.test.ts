@@ -218,7 +218,7 @@ describe('decoraft backups', () => {
     const { run, workspace } = createWorkspace();
     const { output } = await workspace.run('backups', 'backup');
     expect(output).toMatch(
-      /^group +cluster +from +to +entries +snapshots\nmain +\w{8}-\w{8} .* \d+ to \d+ +\d+\norders .*\n$/,
+      /^group +cluster +from +to +entries +snapshots\nmain +\w{16}-\w{8} .* \d+ to \d+ +\d+\norders .*\n$/,
     );
     const verified = await run('backups', 'backup', '--verify');
     expect(verified.output).toMatch(

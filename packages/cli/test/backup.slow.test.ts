@@ -67,7 +67,7 @@ describe('decoraft backup', () => {
     const { address } = await startFilledNode(workspace);
     const backup = await workspace.run('backup', '--addresses', address, '--to', 'backup');
     expect(backup.errors).toBe('');
-    expect(backup.output).toMatch(/^cluster +[0-9a-f]{8}$/m);
+    expect(backup.output).toMatch(/^cluster +[0-9a-f]{16}$/m);
     expect(backup.output).toContain(`members  a at ${address}, voter`);
     expect(backup.output).toContain('The backup was flushed to disk and verified.');
     expect(backup.code).toBe(0);

@@ -83,7 +83,7 @@ describe('decoraft inspect', () => {
   test('describes the directory of a stopped node and changes nothing', async () => {
     const { code, text } = await inspect(copyNodeDirectory());
     expect(text).toMatch(/^node +a$/m);
-    expect(text).toMatch(/^cluster +[0-9a-f]{8}$/m);
+    expect(text).toMatch(/^cluster +[0-9a-f]{16}$/m);
     expect(text).toMatch(/^members +a at 127\.0\.0\.1:\d+, voter$/m);
     expect(text).toMatch(/^in use +no$/m);
     expect(text).toMatch(/^term +2, voted for a$/m);

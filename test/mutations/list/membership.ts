@@ -146,4 +146,25 @@ export const MEMBERSHIP: readonly Mutation[] = [
     find: 'isCountedOn || fresh + untouched > size - majority',
     replace: 'answers.length > 0',
   },
+  {
+    name: 'a new cluster has the ID of the earlier one',
+    test: 'test/membership/refounding.test.ts',
+    file: 'packages/decoraft/src/host/members/bootstrap.ts',
+    find: 'hashList(disks.map(String).toSorted())',
+    replace: 'hashList([String(disks.length)])',
+  },
+  {
+    name: 'a cluster serves the session of an earlier one',
+    test: 'test/membership/refounding.test.ts',
+    file: 'packages/decoraft/src/host/common/access.ts',
+    find: 'Number(opener) === cluster',
+    replace: 'cluster !== 0',
+  },
+  {
+    name: 'a founder agrees to a second ID',
+    test: 'test/membership/refounding.test.ts',
+    file: 'packages/decoraft/src/server/group/cluster-bootstrap.ts',
+    find: '    this.#proposed = cluster;\n',
+    replace: '',
+  },
 ];

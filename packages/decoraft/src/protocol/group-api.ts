@@ -388,6 +388,12 @@ export function decodeSessionPositions(bytes: Uint8Array): SessionPositions {
  */
 export const CONFIRM_SESSION = 'decoraft-confirm-session';
 
+/**
+ * A key in the metadata of each request that names a session: the {@link BatchResponse.cluster} that has opened
+ * it. The ID of a session is a log index, so another cluster may have given the same ID to another client.
+ */
+export const SESSION_CLUSTER = 'decoraft-cluster';
+
 /** Reply to `keepAlive`, in milliseconds. */
 export function encodeSessionTimeout(timeoutMs: number): Uint8Array {
   return new ByteWriter(4).u32(Math.min(Math.floor(timeoutMs), MAX_INT32)).finish();

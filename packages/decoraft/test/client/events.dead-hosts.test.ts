@@ -32,6 +32,7 @@ it('a relayed event stream without a response moves to the follower that relays 
 /** Returns a dispatcher with an open session, in which every registration succeeds. */
 function createDispatcher(getRoute: () => object): EventDispatcher {
   const events: EventDispatcher = new EventDispatcher({
+    seen: {},
     nodes: { toLeader: async () => getRoute(), noteLeader: () => undefined },
     commands: {
       session: 1,

@@ -191,7 +191,8 @@ export class CommandExecutor {
     const session = this.#sessions.release();
     this.#pipeline = undefined;
     if (session === undefined || !this.#options.nodes.isConnected) return;
-    await this.#proposeOnce({ kind: 'close-session', session }, { timeoutMs, signal: undefined, number: 0 });
+    const attempt = { timeoutMs, signal: undefined, metadata: this.#options.seen.sessionMetadata, number: 0 };
+    await this.#proposeOnce({ kind: 'close-session', session }, attempt);
   }
 
   #getClosedError(command: PendingCommand): DecoraftError | undefined {

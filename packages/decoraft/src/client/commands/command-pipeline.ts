@@ -218,7 +218,7 @@ export class CommandPipeline {
   #send(batch: readonly PendingCommand[], route: Route): void {
     const payload = this.#encode(batch);
     if (!payload) return;
-    const { ports } = this.#options;
+    const { ports, seen } = this.#options;
     const number = ++this.#requests;
     let deadlineMs = -Infinity;
     for (const command of batch) {
@@ -233,7 +233,7 @@ export class CommandPipeline {
       timeoutMs,
       deadlineMs,
       signal: batch.length === 1 ? signal : undefined,
-      metadata,
+      metadata: metadata ? { ...metadata, ...seen.sessionMetadata } : seen.sessionMetadata,
       number,
     };
     callGroup(this.#options, route, PROPOSE, payload, attempt).then(

@@ -168,10 +168,11 @@ export class SessionKeepAlive {
     const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, service } = this.#options;
     const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
     const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
+    const metadata = this.#options.seen.sessionMetadata;
     const options = {
       timeoutMs: HEARTBEAT_TIMEOUT_MS,
       maxTimeoutMs: Infinity,
-      metadata: doubt && CONFIRM,
+      metadata: doubt ? { ...metadata, ...CONFIRM } : metadata,
       isRepeatable: true,
     };
     const sentMs = ports.clock.monotonicMs();

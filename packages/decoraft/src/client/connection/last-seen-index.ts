@@ -1,5 +1,12 @@
 import { DecoraftError } from '../../base/index.js';
-import { decodeToken, encodeToken, MAX_SPLIT_PARTS, type ReadToken } from '../../protocol/index.js';
+import {
+  decodeToken,
+  encodeToken,
+  MAX_SPLIT_PARTS,
+  type ReadToken,
+  SESSION_CLUSTER,
+} from '../../protocol/index.js';
+import type { Metadata } from './options.js';
 
 const TOKEN_SEPARATOR = '-';
 
@@ -51,6 +58,11 @@ export class LastSeenIndex {
 
   get value(): number {
     return this.#index;
+  }
+
+  /** The metadata of every request that names a session, so that no other cluster serves it. */
+  get sessionMetadata(): Metadata | undefined {
+    return this.#cluster === 0 ? undefined : { [SESSION_CLUSTER]: String(this.#cluster) };
   }
 
   /** Records the index of an event. Its session already belongs to the known cluster. */

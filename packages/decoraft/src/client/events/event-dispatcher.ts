@@ -145,7 +145,8 @@ export class EventReader {
   }
 
   async #readOnce(session: SessionId, signal: AbortSignal, onItem: () => void): Promise<void> {
-    const { nodes, positions, service, onRecord } = this.#options;
+    const { nodes, positions, seen, service, onRecord } = this.#options;
+    const options = { signal, metadata: seen.sessionMetadata, isRepeatable: true };
     const route = await nodes.toLeader(signal);
     const { address, channel, insteadOf } = route;
     const method = insteadOf === undefined ? EVENTS : RELAY_EVENTS;
@@ -153,7 +154,7 @@ export class EventReader {
     this.#requestedFrom = route;
     const joiner = new EventJoiner();
     try {
-      for await (const item of channel.stream(service, method, request, { signal, isRepeatable: true })) {
+      for await (const item of channel.stream(service, method, request, options)) {
         onItem();
         this.#setLive(true);
         for (const record of decodeEventRecords(item)) {

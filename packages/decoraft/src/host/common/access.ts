@@ -3,11 +3,12 @@ import {
   ADMIN_ROLE,
   BACKEND_ROLE,
   type CheckAccess,
+  createRefusal,
   DecoraftError,
   InputLimit,
   limitInput,
 } from '../../base/index.js';
-import { getRootGroup, GROUP_METHOD, type SessionId } from '../../protocol/index.js';
+import { getRootGroup, GROUP_METHOD, SESSION_CLUSTER, type SessionId } from '../../protocol/index.js';
 import type { CallContext, Method } from '../../rpc/index.js';
 import type { Replica } from '../../state-machine/index.js';
 
@@ -121,6 +122,17 @@ export async function measureWhenReady<Result>(context: CallContext, work: () =>
 /** Runs synchronous work, and counts its duration towards the quota of the caller, if it has one. */
 export function measure<Result>({ caller }: CallContext, work: () => Result): Result {
   return caller?.account ? caller.account.measure(work) : work();
+}
+
+/** Returns `SessionExpired` if another cluster than this one has opened the session of a request. */
+export function findForeignSessionError(
+  cluster: number,
+  { metadata }: CallContext,
+): DecoraftError | undefined {
+  const opener = metadata[SESSION_CLUSTER];
+  if (opener === undefined || Number(opener) === cluster) return undefined;
+  const message = 'the session belongs to another cluster; this one was recreated or restored from a backup';
+  return createRefusal('SessionExpired', `${message}; call cluster.renewSession() to open a new session`);
 }
 
 /**

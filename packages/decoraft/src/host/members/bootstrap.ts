@@ -7,6 +7,7 @@ import {
   unreachable,
 } from '../../base/index.js';
 import {
+  decodeMembershipUpdate,
   encodeMembershipUpdate,
   type MemberAddress,
   memberRecord,
@@ -14,6 +15,7 @@ import {
 } from '../../protocol/index.js';
 import {
   type ConfigurationChange,
+  decodeConfigurationChange,
   encodeConfigurationChange,
   type Entry,
   toIndex,
@@ -64,6 +66,14 @@ import type { MembershipChanger } from './membership-changer.js';
  *
  * Rule 3 proves that no leader has been elected, but not that no candidate is still counting votes. With five or more
  * initial members, a node that loses its disk and restarts within one candidacy of the first election can vote twice.
+ *
+ * # The ID of a new cluster
+ *
+ * The ID is a hash of the list, followed by a hash of the random IDs of the empty disks. So all founders compute the
+ * same ID, and a later cluster of the same list has another. A founder that finds the cluster running takes its ID.
+ *
+ * Two founders compute different IDs if a third replaces its disk between their surveys. So from its first query
+ * until its round has failed, a node only agrees to its own ID. Of two such founders, the later one is refused.
  */
 
 /** Query of a node with an empty disk to the other nodes of its list. */
@@ -72,6 +82,8 @@ export interface BootstrapQuery {
   readonly disk: number;
   /** See `getClusterFingerprint`. */
   readonly cluster: number;
+  /** The fingerprint of {@link hashFounders}. */
+  readonly founders: number;
 }
 
 export type BootstrapResponse =
@@ -148,16 +160,20 @@ export function decideBootstrap(
   return { kind: 'undecided' };
 }
 
-export function encodeBootstrapQuery({ cluster, disk, id }: BootstrapQuery): Uint8Array {
-  return new ByteWriter().text(id).u32(disk).u32(cluster).finish();
+export function encodeBootstrapQuery({ cluster, disk, founders, id }: BootstrapQuery): Uint8Array {
+  const writer = new ByteWriter().text(id).u32(disk).u32(cluster);
+  // Both are equal in a cluster that rc.2 has founded. Its nodes may be unable to read a further field.
+  if (founders !== cluster) writer.u32(founders);
+  return writer.finish();
 }
 
 /** @throws DecoraftError `InvalidArgument` if the bytes are malformed. */
 export function decodeBootstrapQuery(bytes: Uint8Array): BootstrapQuery {
   const reader = new ByteReader(bytes);
   const query = { id: reader.text(), disk: reader.u32(), cluster: reader.u32() };
+  const founders = reader.remaining > 0 ? reader.u32() : query.cluster;
   reader.end();
-  return query;
+  return { ...query, founders };
 }
 
 /** One byte on the wire; never renumbered. */
@@ -206,15 +222,15 @@ export const BOOTSTRAP_TERM = toTerm(1);
 const NO_PROMISE: InitialVote = { term: BOOTSTRAP_TERM, vote: NO_NODE };
 
 export interface BootstrapOptions {
-  /** Distinguishes clusters with the same initial members. Derived from the list by default. */
-  readonly clusterId?: string;
+  /** Distinguishes clusters with the same initial members. */
+  readonly clusterId: string;
   /** Initial vote if a leader has registered this node's disk. See the rules above. */
-  readonly promise?: InitialVote;
+  readonly promise?: InitialVote | undefined;
 }
 
 /**
  * Creates the log of a new cluster: one committed configuration entry for each member in term 1. The first
- * one names the cluster. The same list produces the same entries, so every node may call this. Has no effect
+ * one names the cluster. The same arguments produce the same entries on every node. Has no effect
  * if the log has already begun. Call {@link decideBootstrap} first to find out whether the node may
  * bootstrap.
  *
@@ -223,7 +239,7 @@ export interface BootstrapOptions {
 export async function bootstrapLog(
   log: LogStore,
   members: readonly MemberAddress[],
-  { clusterId = deriveClusterId(members), promise = NO_PROMISE }: BootstrapOptions = {},
+  { clusterId, promise = NO_PROMISE }: BootstrapOptions,
 ): Promise<void> {
   // The log overrides the configured list (checklist C27).
   if (log.lastIndex() > 0 || log.snapshot()) return;
@@ -242,9 +258,24 @@ export async function bootstrapLog(
   await log.append({ entries, hardState: { ...promise, commit } });
 }
 
-/** Derives the default name of a cluster from its initial members. */
-export function deriveClusterId(members: readonly MemberAddress[]): string {
-  const list = sortMembers(members).map(({ address, id }) => `${id}=${address}`);
+/** Returns the ID of the cluster in the first entry of a log; empty if the log lacks that entry. */
+export function readFoundingId(log: LogStore): string {
+  if (log.snapshot() || log.firstIndex() > 1 || log.lastIndex() === 0) return '';
+  const [first] = log.entries(toIndex(1), toIndex(2), 0);
+  return decodeMembershipUpdate(decodeConfigurationChange(first!.data).context).clusterId ?? '';
+}
+
+/** Returns the ID of the cluster that these members found with these empty disks. */
+export function createClusterId(members: readonly MemberAddress[], disks: readonly number[]): string {
+  return hashFounders(members) + hashList(disks.map(String).toSorted());
+}
+
+/** Returns the start of the ID of every cluster with these initial members. In rc.2, it was the whole ID. */
+export function hashFounders(members: readonly MemberAddress[]): string {
+  return hashList(sortMembers(members).map(({ address, id }) => `${id}=${address}`));
+}
+
+function hashList(list: readonly string[]): string {
   return stableHash(list.join(',')).toString(16).padStart(8, '0');
 }
 
@@ -271,8 +302,8 @@ function checkMembers(members: readonly MemberAddress[]): void {
 /** A node of the initial list that has started, or waits to start, with an empty disk. */
 export interface BootstrappingNode {
   readonly disk: number;
-  /** See `getClusterFingerprint`. */
-  readonly cluster: number;
+  /** Whether the node would be an initial member of the cluster that another node proposes. */
+  agreesTo(query: BootstrapQuery): boolean;
   /** Disks by id that the node counted on when it bootstrapped. */
   readonly countedOn: ReadonlyMap<string, number>;
 }
@@ -285,16 +316,15 @@ export interface BootstrappingNode {
  * @returns `undefined` if this node cannot answer yet.
  */
 export async function handleBootstrapQuery(
-  { cluster, disk, id }: BootstrapQuery,
+  query: BootstrapQuery,
   node: (NodeView & { readonly membership: Pick<MembershipChanger, 'register'> }) | undefined,
   bootstrapping: BootstrappingNode | undefined,
 ): Promise<BootstrapResponse | undefined> {
   if (!node) {
     if (!bootstrapping) return undefined;
-    return bootstrapping.cluster === cluster
-      ? { kind: 'fresh', disk: bootstrapping.disk }
-      : { kind: 'foreign' };
+    return bootstrapping.agreesTo(query) ? { kind: 'fresh', disk: bootstrapping.disk } : { kind: 'foreign' };
   }
+  const { cluster, disk, id } = query;
   const { members } = node;
   if (members.isRetired(id) || members.getDropped(id) || members.isOtherDisk(id, disk))
     return { kind: 'refused' };

@@ -284,9 +284,13 @@ export class RaftNode implements NodeView {
     return this.#raft.isQuiescent;
   }
 
-  get cluster(): number {
+  get clusterId(): string {
     const { clusterId, joinedClusterId } = this.#options;
-    const id = joinedClusterId ?? this.#group.nextClusterId ?? (this.members.clusterId || clusterId);
+    return joinedClusterId ?? this.#group.nextClusterId ?? (this.members.clusterId || clusterId);
+  }
+
+  get cluster(): number {
+    const id = this.clusterId;
     if (this.#cluster?.id !== id) this.#cluster = { id, fingerprint: getClusterFingerprint(id) };
     return this.#cluster.fingerprint;
   }

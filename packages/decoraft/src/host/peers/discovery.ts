@@ -32,6 +32,8 @@ export interface NodeIdentity {
   readonly disk: number;
   /** See `getClusterFingerprint`; 0 unless the node is running. */
   readonly cluster: number;
+  /** Empty unless the node is running, and for a node of rc.2. */
+  readonly clusterId: string;
   /** The advertised address. */
   readonly address: string;
   /** Empty if no leader is known. */
@@ -41,11 +43,11 @@ export interface NodeIdentity {
 }
 
 export function encodeIdentity(identity: NodeIdentity): Uint8Array {
-  const { address, cluster, disk, founders, id, leaderAddress, state } = identity;
+  const { address, cluster, clusterId, disk, founders, id, leaderAddress, state } = identity;
   const writer = new ByteWriter().u8(IDENTITY_FORMAT).u8(STATES.indexOf(state));
   writer.text(id).u32(disk).u32(cluster).text(address).text(leaderAddress).u32(founders.length);
   for (const founder of founders) writer.text(founder.id).text(founder.address);
-  return writer.finish();
+  return writer.text(clusterId).finish();
 }
 
 /** @throws DecoraftError `InvalidArgument` if the bytes are malformed. */
@@ -64,6 +66,7 @@ export function decodeIdentity(bytes: Uint8Array): NodeIdentity {
     address: reader.text(),
     leaderAddress: reader.text(),
     founders: readMany(reader, () => ({ id: reader.text(), address: reader.text() })),
+    clusterId: reader.remaining > 0 ? reader.text() : '',
   };
 }
 

@@ -23,7 +23,7 @@ import {
 } from '../../protocol/index.js';
 import { type CallContext, type ConnectionInfo, encodeValue } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
-import { createNewCallCheck, measure } from '../common/access.js';
+import { createNewCallCheck, findForeignSessionError, measure } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
 import type { Duty } from '../duties/duty.js';
@@ -92,6 +92,17 @@ export class CommandService implements Duty {
     if (whenSwitched) return whenSwitched.then(() => this.proposeHere(payload, call));
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
     const request = { node, context: call, proposal: decodeProposal(payload), payload };
+    const foreign = findForeignSessionError(node.cluster, call);
+    if (foreign) {
+      // Unlike an error, a response names this cluster.
+      const length = Math.max(1, getCalls(request.proposal).length);
+      return respond(
+        node,
+        call.connection,
+        undefined,
+        Array.from({ length }, () => toRefusal(foreign)),
+      );
+    }
     for (const check of this.#options.checks.request) check(request);
     if (request.proposal.kind === 'open-session' && request.proposal.first)
       return this.#openWithCommands(request, request.proposal);
@@ -229,15 +240,16 @@ type Rejections = ReadonlyMap<Call, unknown>;
  */
 function refuseCalls(calls: readonly Call[], rejections: Rejections): readonly Reply[] {
   const outOfOrder = createOutOfOrderError('an earlier command of the batch was invalid');
-  return calls.map((call) => {
-    const error = DecoraftError.from(rejections.get(call) ?? outOfOrder);
-    const message = getErrorMessageWithoutCode(error);
-    return {
-      index: NOT_LOGGED,
-      term: 0,
-      outcome: { kind: 'error', code: error.code, message, data: encodeValue(error.data) },
-    };
-  });
+  return calls.map((call) => toRefusal(DecoraftError.from(rejections.get(call) ?? outOfOrder)));
+}
+
+function toRefusal(error: DecoraftError): Reply {
+  const message = getErrorMessageWithoutCode(error);
+  return {
+    index: NOT_LOGGED,
+    term: 0,
+    outcome: { kind: 'error', code: error.code, message, data: encodeValue(error.data) },
+  };
 }
 
 /** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */

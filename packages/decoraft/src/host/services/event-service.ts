@@ -13,6 +13,7 @@ import {
   assertOwnSession,
   createAccessCheck,
   findConsumerRefusal,
+  findForeignSessionError,
   measureWhenReady,
 } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
@@ -113,6 +114,8 @@ export class EventService {
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);
+    const foreign = findForeignSessionError(node.cluster, call);
+    if (foreign) throw foreign;
     if (!node.replica.sessions.get(session)) await node.reads.linearize('round', call);
     node.replica.split.assertReady(session);
     assertOwnSession(node.replica, session, call);

@@ -2,10 +2,12 @@ import { DecoraftError, sleep } from '../../base/index.js';
 import {
   bootstrapLog,
   type BootstrappingNode,
+  type BootstrapQuery,
+  createClusterId,
   decideBootstrap,
-  deriveClusterId,
   type Discovery,
   getClusterFingerprint,
+  hashFounders,
   type HostPorts,
   type NodeIdentity,
   type Survey,
@@ -59,8 +61,10 @@ export class ClusterBootstrap implements BootstrappingNode {
   #founders: readonly MemberAddress[] | undefined;
   /** Names in the last list from DNS that this node has agreed to. */
   #activatedNames: readonly string[] = [];
-  /** Fingerprint of the last running cluster among the peers. */
-  #seenCluster: number | undefined;
+  /** A node of the last running cluster among the peers. */
+  #seenCluster: NodeIdentity | undefined;
+  /** The fingerprint of the cluster that the current round may write to the log. */
+  #proposed: number | undefined;
   #mustJoin: boolean;
   /** The reasons why the last round did not succeed. */
   #obstacles: string[] = [];
@@ -72,11 +76,15 @@ export class ClusterBootstrap implements BootstrappingNode {
     this.#mustJoin = options.log.owner.generation !== undefined;
   }
 
-  /** 0 unless this node may become an initial member. */
-  get cluster(): number {
-    if (this.#mustJoin || !this.#founders) return 0;
-    const own = getClusterFingerprint(deriveClusterId(this.#founders));
-    return (this.#seenCluster ?? own) === own ? own : 0;
+  agreesTo({ cluster, founders }: BootstrapQuery): boolean {
+    if (!this.#mayFound || (this.#proposed ?? cluster) !== cluster) return false;
+    return founders === getClusterFingerprint(hashFounders(this.#founders!));
+  }
+
+  /** Whether this node may become an initial member. */
+  get #mayFound(): boolean {
+    if (this.#mustJoin || !this.#founders) return false;
+    return !this.#seenCluster || findFoundedId(this.#seenCluster, this.#founders) !== undefined;
   }
 
   /**
@@ -99,13 +107,15 @@ export class ClusterBootstrap implements BootstrappingNode {
       this.#obstacles.push(`${leaders.join(' and ')} lead different clusters: keep only one among the peers`);
       return undefined;
     }
-    const started = await this.#tryAsFounder(survey);
-    if (started || leaders.length === 0) return started;
+    const started = await this.#tryAsFounder(survey, running.length === 0);
+    if (started) return started;
+    this.#proposed = undefined;
+    if (leaders.length === 0) return undefined;
     // A leader among the peers registers an initial member in a later round, also if it was too slow in this
     // one.
     const silent = peers.list?.filter(({ address }) => !complete.found.has(address)) ?? [];
     const isLeaderListed = [...running, ...silent].some(({ address }) => leaders.includes(address));
-    return this.cluster !== 0 && isLeaderListed ? undefined : this.#tryToJoin(leaders);
+    return this.#mayFound && isLeaderListed ? undefined : this.#tryToJoin(leaders);
   }
 
   /**
@@ -123,7 +133,7 @@ export class ClusterBootstrap implements BootstrappingNode {
 
   async #keepTrying(isCancelled: () => boolean, hasTurn: () => boolean): Promise<StartupContext | undefined> {
     for (let round = 0, urgentRounds = 0; ; round++) {
-      const isAwaited = this.#seenCluster !== undefined && this.cluster !== 0 && urgentRounds++ < FAST_ROUNDS;
+      const isAwaited = this.#seenCluster !== undefined && this.#mayFound && urgentRounds++ < FAST_ROUNDS;
       const usualMs = round < FAST_ROUNDS ? FIRST_RETRY_MS : MAX_RETRY_MS;
       await sleep(this.#options.ports.clock, isAwaited ? FOUNDER_RETRY_MS : usualMs);
       if (isCancelled()) return undefined;
@@ -148,9 +158,12 @@ export class ClusterBootstrap implements BootstrappingNode {
   #chooseFounders(survey: Survey, running: readonly NodeIdentity[]): void {
     const { id, peers } = this.#options;
     // A cluster that has held an election may have data, and so takes precedence.
-    const existing = running.find(({ founders }) => founders.length === 0) ?? running[0];
+    const existing =
+      running.find(({ leaderAddress }) => leaderAddress !== '') ??
+      running.find(({ founders }) => founders.length === 0) ??
+      running[0];
     if (existing) {
-      this.#seenCluster = existing.cluster;
+      this.#seenCluster = existing;
       if (existing.founders.some((founder) => founder.id === id)) this.#founders = existing.founders;
     } else if (this.#seenCluster !== undefined) {
       this.#obstacles.push(
@@ -182,18 +195,25 @@ export class ClusterBootstrap implements BootstrappingNode {
     return nodes;
   }
 
-  async #tryAsFounder({ found }: Survey): Promise<StartupContext | undefined> {
+  /** @param isNew Whether no peer runs a cluster. */
+  async #tryAsFounder({ found }: Survey, isNew: boolean): Promise<StartupContext | undefined> {
     const { id, joiner, log } = this.#options;
-    const { cluster, disk } = this;
+    const { disk } = this;
     const founders = this.#founders;
-    if (!founders || cluster === 0) return undefined;
-    const isNew = this.#seenCluster === undefined;
+    if (!founders || !this.#mayFound) return undefined;
     // A node that is starting or has stopped may have a cluster on its disk.
     if (isNew && [...found.values()].some(({ state }) => state !== 'empty')) return undefined;
     const addresses = new Map(Array.from(found, ([address, other]) => [other.id, address]));
     addresses.delete(id);
     const others = Array.from(addresses, ([other, address]) => ({ id: other, address }));
-    const responses = await joiner.queryPeers({ id, disk, cluster }, others);
+    const disks = new Set([disk, ...Array.from(found.values(), (other) => other.disk)]);
+    const clusterId = isNew
+      ? createClusterId(founders, [...disks])
+      : findFoundedId(this.#seenCluster!, founders)!;
+    const cluster = getClusterFingerprint(clusterId);
+    this.#proposed = cluster;
+    const query = { id, disk, cluster, founders: getClusterFingerprint(hashFounders(founders)) };
+    const responses = await joiner.queryPeers(query, others);
     // The rules count initial members only, but any member may refuse or register a disk.
     const counted = responses.filter(
       ({ answer, from }) => answer.kind !== 'fresh' || founders.some((founder) => founder.id === from),
@@ -206,11 +226,11 @@ export class ClusterBootstrap implements BootstrappingNode {
     const agreeing = responses.filter(({ answer }) => answer.kind !== 'foreign');
     const hasAll = founders.every((one) => one.id === id || agreeing.some(({ from }) => from === one.id));
     // A silent node may have a cluster on its disk, such as a restored one. Only a member can rule that out.
-    const isConfirmed = !isNew && agreeing.some(({ answer }) => answer.kind !== 'fresh');
-    if (!hasAll && !isConfirmed) return undefined;
+    const isConfirmed = agreeing.some(({ answer }) => answer.kind !== 'fresh');
+    if (isNew ? !hasAll : !isConfirmed) return undefined;
     this.countedOn = decision.countedOn;
-    await bootstrapLog(log, founders, decision.promise && { promise: decision.promise });
-    return createStartupContext(deriveClusterId(founders), founders);
+    await bootstrapLog(log, founders, { clusterId, promise: decision.promise });
+    return createStartupContext(founders);
   }
 
   async #tryToJoin(leaders: readonly string[]): Promise<StartupContext | undefined> {
@@ -226,6 +246,17 @@ export class ClusterBootstrap implements BootstrappingNode {
       return undefined;
     }
   }
+}
+
+/** Returns the ID of a running node's cluster, if these are its initial members. */
+function findFoundedId(
+  { cluster, clusterId }: NodeIdentity,
+  founders: readonly MemberAddress[],
+): string | undefined {
+  const hash = hashFounders(founders);
+  // A node of rc.2 only reports the fingerprint.
+  if (cluster === getClusterFingerprint(hash)) return hash;
+  return clusterId.startsWith(hash) ? clusterId : undefined;
 }
 
 function hasDuplicates(values: readonly string[]): boolean {

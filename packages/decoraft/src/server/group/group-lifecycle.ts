@@ -23,6 +23,7 @@ import {
   prepareRepair,
   type RaftNode,
   type RaftNodeOptions,
+  readFoundingId,
 } from '../../host/index.js';
 import { groupServiceName, type MachineDefinition } from '../../protocol/index.js';
 import { isRepairable, type NodeLog } from '../../storage/index.js';
@@ -235,18 +236,14 @@ export class GroupLifecycle implements GroupHost {
     try {
       await this.#run(log, context);
     } catch (thrown) {
-      const repair = await this.#findRepair(thrown, log, context);
+      const repair = await this.#findRepair(thrown, log);
       if (!repair) throw thrown;
       void this.#runAfterRepair(log, context, repair);
     }
   }
 
   /** Returns the function that copies the snapshot of another member, if that can overcome an error of the start. */
-  async #findRepair(
-    error: unknown,
-    log: NodeLog,
-    { clusterId }: StartupContext,
-  ): Promise<Repair | undefined> {
+  async #findRepair(error: unknown, log: NodeLog): Promise<Repair | undefined> {
     const { discovery, ports, service } = this;
     const options = {
       discovery,
@@ -258,7 +255,11 @@ export class GroupLifecycle implements GroupHost {
     };
     if (isRepairable(error)) return prepareRepair(error, options);
     if (getDetail(error, 'unrunnable') === undefined) return undefined;
-    return prepareCatchUp({ ...options, clusterId, assertRunnable: this.#options.steps.assertRunnable });
+    return prepareCatchUp({
+      ...options,
+      clusterId: readFoundingId(log),
+      assertRunnable: this.#options.steps.assertRunnable,
+    });
   }
 
   async #runAfterRepair(log: NodeLog, context: StartupContext, repair: Repair): Promise<void> {
@@ -278,7 +279,7 @@ export class GroupLifecycle implements GroupHost {
     if (this.#state.phase !== 'starting') return;
     this.#node = steps.createNode(log, {
       ...this.#location,
-      clusterId: context.clusterId,
+      clusterId: readFoundingId(log),
       discovery: this.discovery,
       onFatal: (error) => this.#failed(error),
     });
@@ -305,13 +306,13 @@ export class GroupLifecycle implements GroupHost {
       disk: this.#log?.diskId ?? 0,
       address: this.#location.address,
     };
-    const outside = { ...own, cluster: 0, leaderAddress: '', founders: [] };
+    const outside = { ...own, cluster: 0, clusterId: '', leaderAddress: '', founders: [] };
     if (this.#hasStopped) return { ...outside, state: 'stopped' };
     if (!node) return { ...outside, state: this.#bootstrap ? 'empty' : 'starting' };
     if (!node.members.clusterId && !this.#log?.owner.clusterId) return { ...outside, state: 'starting' };
-    const { cluster, leaderAddress = '', members, state } = node;
+    const { cluster, clusterId, leaderAddress = '', members, state } = node;
     const founders = state.term === BOOTSTRAP_TERM && !this.#log?.snapshot() ? members.all : [];
-    return { ...own, state: 'running', cluster, leaderAddress, founders };
+    return { ...own, state: 'running', cluster, clusterId, leaderAddress, founders };
   }
 
   /**

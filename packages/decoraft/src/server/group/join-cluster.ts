@@ -93,7 +93,7 @@ export class ClusterJoiner {
     const own = members.find(({ disk, id }) => disk === member.disk && getNodeName(id) === member.id);
     if (!own) throw new DecoraftError('Unavailable', `${member.id} was removed while it was joining; retry`);
     await log.updateOwner({ clusterId, generation: getGeneration(own.id) });
-    return createStartupContext(clusterId, members);
+    return createStartupContext(members);
   }
 
   async remove(id: string, addresses: readonly string[]): Promise<void> {
@@ -159,14 +159,12 @@ function encodeText(text: string): Uint8Array {
 
 /** Information about the cluster when a node starts. */
 export interface StartupContext {
-  /** Empty if the log names the cluster. */
-  readonly clusterId: string;
   /** Addresses by id, used until the log has the members. */
   readonly hints: ReadonlyMap<string, string>;
 }
 
-export function createStartupContext(clusterId = '', members: readonly MemberAddress[] = []): StartupContext {
-  return { clusterId, hints: new Map(members.map(({ address, id }) => [id, address])) };
+export function createStartupContext(members: readonly MemberAddress[] = []): StartupContext {
+  return { hints: new Map(members.map(({ address, id }) => [id, address])) };
 }
 
 /** Whether the log belongs to no cluster yet. */

@@ -1,7 +1,6 @@
 import { DecoraftError, type PendingWait } from '../../base/index.js';
 import {
   createNotLeaderError,
-  deriveClusterId,
   type Duty,
   type NodeState,
   type Observed,
@@ -113,8 +112,7 @@ export class RaftService extends RaftEventEmitter {
     // A single node may be listed with port 0.
     if (peers.list?.length === 1) peers = parsePeers({ [id]: address });
     await this.#lifecycle.start({ address, peers }, (log) => {
-      if (!isEmptyLog(log))
-        return createStartupContext(peers.list && deriveClusterId(peers.list), peers.list);
+      if (!isEmptyLog(log)) return createStartupContext(peers.list);
       const { discovery, ports } = this.#lifecycle;
       const join = (seeds: readonly string[], timeoutMs: number) =>
         this.#join({ address, log, seeds }, { timeoutMs });

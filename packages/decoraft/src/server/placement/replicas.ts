@@ -253,7 +253,7 @@ export class Replicas {
       await (split
         ? bootstrapChild(log, founders, { ...split, clusterId })
         : bootstrapLog(log, founders, { clusterId }));
-      return createStartupContext(clusterId, founders);
+      return createStartupContext(founders);
     }
     this.#founding.delete(group);
     // A group that was restored from a backup may run on any node.
