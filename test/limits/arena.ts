@@ -29,13 +29,16 @@ export class Arena {
   readonly echo = new Echo();
   /** Work takes no virtual time. Raise this to make the nodes measure some. */
   workedMs = 0;
+  /** Time in which the host has not let the nodes run. */
+  stalledMs = 0;
   readonly cluster: VirtualCluster = new VirtualCluster(
     {},
     {
       logger: { log: (level, message) => void (level === 'warn' && this.problems.push(message)) },
       clock: (_id, clock) => ({
         now: () => clock.now(),
-        monotonicMs: () => clock.monotonicMs() + this.workedMs,
+        monotonicMs: () => clock.monotonicMs() + this.workedMs + this.stalledMs,
+        cpuMs: () => this.workedMs,
         after: (delayMs, callback) => clock.after(delayMs, callback),
       }),
       dialer: (id) => this.#createNodeDialer(id),

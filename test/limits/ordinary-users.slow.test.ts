@@ -3,7 +3,7 @@ import { Secret } from 'decoraft';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { ROWS } from '../../examples/shop/src/catalog.js';
 import { CheckoutClient } from '../../examples/shop/src/generated/checkout.client.js';
 import { LobbyClient } from '../../examples/shop/src/generated/lobby.client.js';
@@ -71,6 +71,21 @@ it('a user of the shop chats, buys six seats in every row, and meets no limit', 
     }
   });
   await arena.cluster.until('the page shows the sales', () => seatMap.current?.sold.length === 42);
+});
+
+it('a user does not pay for the time in which a slow host stops the node', async () => {
+  const arena = await Arena.start({ machines: { todos: entities(Todos) } });
+  const list = call((await arena.signIn('ada')).client, 'todos', 'ada');
+  const add = vi.spyOn(Todos.prototype, 'add').mockImplementation(() => {
+    arena.workedMs += 1;
+    arena.stalledMs += 30;
+    return 0;
+  });
+  onTestFinished(() => add.mockRestore());
+  const startMs = arena.cluster.clock.now();
+  for (let left = 50; left > 0; left--) await arena.cluster.during(list.run('add', 'milk'));
+  // At 31 ms for each command, the quota would allow them within 10 s.
+  expect(arena.cluster.clock.now() - startMs).toBeLessThan(2_500);
 });
 
 type Click = (request: Promise<unknown>) => Promise<unknown>;

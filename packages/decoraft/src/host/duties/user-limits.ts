@@ -291,8 +291,8 @@ export class UserWork implements Duty {
   /** The time at which a number of runs is paid for. */
   readonly #debts = new WeakMap<UserRuns, { readonly runs: number; readonly paidMs: number }>();
   #leader: RaftNode | undefined;
-  #payer: Account | undefined;
-  #paysSinceMs = 0;
+  /** Charges the current payer the time since it became the payer. */
+  #chargePayer: (() => void) | undefined;
   /** The last entry of the leader for which a user has paid. */
   #chargedIndex = 0;
   /** One turn at a time, so that the commands of clients run between any two. */
@@ -343,12 +343,13 @@ export class UserWork implements Duty {
   }
 
   #switchPayer({ replica }: RaftNode, user: Principal | undefined): void {
-    this.#paysSinceMs = this.#payer?.spendSince(this.#paysSinceMs) ?? this.#clock.monotonicMs();
-    this.#payer = user && this.#getAccount(user);
-    if (!this.#payer || replica.principal || replica.visibleIndex === this.#chargedIndex) return;
+    this.#chargePayer?.();
+    const payer = user && this.#getAccount(user);
+    this.#chargePayer = payer?.startWork();
+    if (!payer || replica.principal || replica.visibleIndex === this.#chargedIndex) return;
     // The leader appends entries so that timers and messages run. The first user with work in one pays for it.
     this.#chargedIndex = replica.visibleIndex;
-    this.#payer.countLogged(LEADER_ENTRY_BYTES, 'turns');
+    payer.countLogged(LEADER_ENTRY_BYTES, 'turns');
   }
 
   /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */

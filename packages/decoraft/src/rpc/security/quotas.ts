@@ -6,7 +6,7 @@
  *
  * - Resources that the user holds. By the rule in `base/ledger.ts`, a request for too many is refused with
  *   `Overloaded`.
- * - Time that the server spends on the user. Above its quota, the user's requests wait. Only those that
+ * - Processor time that the server spends on the user. Above its quota, the user's requests wait. Only those that
  *   another node forwards are refused, with a time to retry.
  * - Bytes that the user adds to the Raft logs of the groups that this node leads, and so to their backups.
  *   Above its quota, the user's commands are refused, and the work that was accepted slows down.
@@ -34,6 +34,7 @@ import {
   type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
+import { getCpuMs, type WorkStart, WorkTimer } from './work-timer.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas extends StoredQuotas {
@@ -54,7 +55,7 @@ export interface Quotas extends StoredQuotas {
   readonly subscriptions: number;
   /** The results of live queries; separately, the unacknowledged replies and events of each group. */
   readonly keptBytes: number;
-  /** Milliseconds per second that the node works for the user, averaged over about five seconds. */
+  /** Milliseconds of processor time per second that the node spends on the user, averaged over about five seconds. */
   readonly workMs: number;
   /** Bytes per hour that the node appends to the log for the user. An idle user may use them all at once. */
   readonly loggedBytes: number;
@@ -157,7 +158,7 @@ export class Account {
   #logPaidMs = -Infinity;
   readonly #pausedUntilMs = { acknowledgements: -Infinity, steps: -Infinity, turns: -Infinity };
   /** Set during {@link measure}. */
-  #workingSinceMs: number | undefined;
+  #workStart: WorkStart | undefined;
   #waiting: Promise<void> | undefined;
   #loggedDelayEndMs = -Infinity;
 
@@ -260,24 +261,31 @@ export class Account {
     this.#slicePaidMs = Math.max(this.#slicePaidMs, startMs) + countedMs / sliceRate;
   }
 
-  /** Adds work that has occupied the event loop until now. Returns the current time. */
-  spendSince(startMs: number): number {
-    const nowMs = this.#clock.monotonicMs();
-    const workMs = Math.min(nowMs - startMs, MAX_WORK_MS);
-    this.#shared.add(this.id, workMs, nowMs);
+  /** Returns a function that spends the time from now until its call. */
+  startWork(): () => void {
+    const start = this.#shared.timer.start();
+    return () => void this.#spendSince(start);
+  }
+
+  /** Adds work that has occupied the event loop until now. Returns the start of the next work. */
+  #spendSince(start: WorkStart): WorkStart {
+    const end = this.#shared.timer.start();
+    const elapsedMs = Math.min(end.timeMs - start.timeMs, MAX_WORK_MS);
+    const workMs = Math.min(getCpuMs(start, end), MAX_WORK_MS);
+    this.#shared.add(this.id, workMs, elapsedMs, end.timeMs);
     this.spend(workMs);
-    return nowMs;
+    return end;
   }
 
   /** Runs synchronous work and spends its duration. Nested calls count once. */
   measure<Result>(work: () => Result): Result {
-    if (this.#workingSinceMs !== undefined) return work();
-    this.#workingSinceMs = this.#clock.monotonicMs();
+    if (this.#workStart) return work();
+    this.#workStart = this.#shared.timer.start();
     try {
       return work();
     } finally {
       this.#spendMeasured();
-      this.#workingSinceMs = undefined;
+      this.#workStart = undefined;
     }
   }
 
@@ -312,14 +320,12 @@ export class Account {
     this.#loggedDelayEndMs = nowMs + delayMs;
     this.logger.log(
       'warn',
-      `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; calls cost more while the ` +
-        'host lacks CPU time, so check its load before you raise quotas.workMs in startNode',
+      `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; raise quotas.workMs in startNode if its calls are honest`,
     );
   }
 
   #spendMeasured(): void {
-    if (this.#workingSinceMs === undefined) return;
-    this.#workingSinceMs = this.spendSince(this.#workingSinceMs);
+    if (this.#workStart) this.#workStart = this.#spendSince(this.#workStart);
   }
 }
 
@@ -338,6 +344,7 @@ const MAX_PRICE = 32;
 
 /** The work of all users of a server. Twenty users within their quotas would take all of its time. */
 class UserLoad {
+  readonly timer: WorkTimer;
   /** The time at which all measured work is paid for, at {@link SHARED_RATE}. */
   paidMs = -Infinity;
   /** Divides every quota of work. The busiest users reach theirs first, so the shares are max-min fair. */
@@ -345,12 +352,14 @@ class UserLoad {
   #sinceMs: number;
   #workMs = new Ledger();
 
-  constructor(nowMs: number) {
-    this.#sinceMs = nowMs;
+  constructor(clock: Clock) {
+    this.timer = new WorkTimer(clock);
+    this.#sinceMs = clock.monotonicMs();
   }
 
-  add(user: string, workMs: number, nowMs: number): void {
-    this.paidMs = Math.max(this.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
+  /** Heartbeats need the event loop on a slow host too, so the shared rate counts the elapsed time. */
+  add(user: string, workMs: number, elapsedMs: number, nowMs: number): void {
+    this.paidMs = Math.max(this.paidMs, nowMs - elapsedMs) + elapsedMs / SHARED_RATE;
     this.#workMs.add(user, workMs);
     if (nowMs - this.#sinceMs >= PRICE_PERIOD_MS) this.#endPeriod(nowMs - this.#sinceMs);
   }
@@ -377,7 +386,7 @@ export class Accounts {
   constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
-    this.#shared = new UserLoad(clock.monotonicMs());
+    this.#shared = new UserLoad(clock);
     if (typeof option === 'function') {
       this.#getQuotas = (principal) => this.#callOption(option, principal);
     } else {
