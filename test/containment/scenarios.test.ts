@@ -55,6 +55,24 @@ describe('a call with a fault', () => {
     await world.expectNotes();
   });
 
+  it('does not turn the slow timer of another key into a dead letter', async () => {
+    const world = await ScriptedCluster.start({}, { machines: () => ({ books: entities(Notes) }) });
+    const { client, cluster } = world;
+    const { messages } = cluster.node('a').groupStatus.node!.replica;
+    const plan = (key: string) => cluster.during(call(client, 'books', key).run('plan', 0));
+    for (const key of ['0', '1', '2', '3']) await plan(key);
+    await cluster.until('the endless timers have failed', () => messages.status.failed === 4);
+
+    world.script.push({ needsMs: 300 }, { needsMs: 300 });
+    await plan('honest');
+    await cluster.pass(1_000, 50);
+    // The fourth timer has used its full limit in vain, so the next such try waits.
+    expect(messages.status).toEqual({ pending: 1, waiting: 1, failed: 4 });
+    await cluster.pass(4_000, 50);
+    expect(await cluster.during(call(client, 'books', 'honest').read('read'))).toEqual(['heavy']);
+    await world.expectNotes();
+  });
+
   it('does not run on a new leader that has inherited its verdict', async () => {
     const world = await ScriptedCluster.start();
     const { cluster } = world;

@@ -29,18 +29,24 @@ export class Notes extends StateMachine {
     return this.add('heavy');
   }
 
+  @cmd plan(delayMs: number): void {
+    this.schedule(delayMs, 'heavy');
+  }
+
   @qry read(): string[] {
     return this.notes;
   }
 }
 defineOperations(
   Notes,
-  '\nmachine Notes\ncmd add(note: string): string\ncmd heavy(): string\nqry read(): string[]\n',
+  '\nmachine Notes\ncmd add(note: string): string\ncmd heavy(): string\ncmd plan(delayMs: number): void\nqry read(): string[]\n',
 );
 
 /** The course of one run. `andThen` is called before the node continues. */
 export interface Course {
   readonly finishes?: boolean;
+  /** The call finishes if its time limit is at least this. */
+  readonly needsMs?: number;
   readonly andThen?: () => void;
 }
 
@@ -181,13 +187,13 @@ export class ScriptedCluster {
       records: this.#records.get(id) ?? [],
       keep: (records) => void this.#records.set(id, records),
       setTerms() {},
-      run: ({ call }, body) => {
+      run: ({ call, limitMs }, body) => {
         if (!this.heavyMethods.test(call.method)) return interruptAt(Infinity, body);
-        const { andThen, finishes } = this.script.shift() ?? {};
-        const result = interruptAt(finishes ? Infinity : 2, body);
+        const { andThen, finishes, needsMs = Infinity } = this.script.shift() ?? {};
+        const result = interruptAt(finishes || needsMs <= limitMs ? Infinity : 2, body);
         this.runs.push(id);
         andThen?.();
-        return result;
+        return result.kind === 'fault' ? { ...result, fault: { ...result.fault, limitMs } } : result;
       },
     };
   }

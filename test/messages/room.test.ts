@@ -5,6 +5,7 @@ import {
   encodeTimestampedProposal,
   machineId,
   type Proposal,
+  SEMANTICS_MACHINE,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
@@ -12,9 +13,12 @@ import { defineOperations, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
+import { listVersions } from '../support/releases.js';
 
 const DEPOTS = machineId('depots');
 const BACKEND = { id: 'backend', roles: ['decoraft:admin'] };
+const ADA = { ...createUser({}), id: 'ada' };
+const EVE = createUser({ timers: 1 });
 const NONE = { pending: 0, waiting: 0, failed: 0 };
 
 describe('work that can never fit', () => {
@@ -28,7 +32,7 @@ describe('work that can never fit', () => {
     ['the timers of an entity', BACKEND, 'plan', 4_001],
     ['the quota of timers', createUser({ timers: 2 }), 'plan', 5],
     ['the quota of messages', createUser({ messages: 2 }), 'publish', 5],
-    ['the quota of bytes', createUser({ storedBytes: 1_000 }), 'store', 2_001],
+    ['the quota of bytes', createUser({ storedBytes: 1_000 }), 'store', 3_001],
   ] as const)('into %s fails at once, although other work takes room too', (_, user, method, size) => {
     const log = new DepotLog();
     log.run(user, 'a', 'plan', 1);
@@ -64,29 +68,47 @@ describe('work that fits later', () => {
 
   it('is woken one by one, as a quota becomes free', () => {
     const log = new DepotLog();
-    log.run(createUser({ entities: 1 }), 'a', 'publish', 4);
+    log.run(createUser({ entities: 1 }), 'a', 'publish', 5);
     expect([log.status.waiting, log.rollbacks]).toEqual([3, 3]);
     log.run(BACKEND, 'r0', 'remove');
     expect([log.status, log.rollbacks]).toEqual([{ pending: 2, waiting: 2, failed: 0 }, 3]);
   });
 
-  it('keeps the order of its user, and stops no other user of the same sender', () => {
+  it('keeps the order of its sender for all users, and stops no other sender', () => {
     const log = new DepotLog();
-    const eve = createUser({ timers: 1 });
-    log.append({ kind: 'configure', onlyFirst: false, limits: { messages: 2 } });
-    log.run(eve, 'a', 'plan', 1);
-    log.run(eve, 'room', 'tell', 'hub', 'plan', 2);
-    log.run(eve, 'room', 'tell', 'hub', 'store', 7);
-    log.run({ ...eve, id: 'ada' }, 'room', 'tell', 'hub', 'store', 1);
-    expect(log.read('hub')).toEqual([1]);
+    blockRoom(log);
+    log.run(ADA, 'room', 'tell', 'hub', 'store', 1);
+    log.run(EVE, 'room', 'tell', 'hub', 'store', 7);
+    log.run(ADA, 'other', 'tell', 'hub', 'store', 9);
+    expect(log.read('hub')).toEqual([9]);
     log.run(BACKEND, 'a', 'remove');
-    expect([log.read('hub'), log.status]).toEqual([[1, 2, 7], NONE]);
+    expect([log.read('hub'), log.status]).toEqual([[9, 2, 1, 7], NONE]);
+  });
+
+  it('does not let the later messages of its sender fill the group', () => {
+    const log = new DepotLog();
+    log.append({ kind: 'configure', onlyFirst: false, limits: { messages: 20 } });
+    blockRoom(log);
+    const tell = (from: string) => log.run(BACKEND, from, 'tell', 'hub', 'store', 1);
+    for (const from of ['room', 'room', 'other']) tell(from);
+    expect(() => tell('room')).toThrow('3 messages already wait');
+  });
+
+  it('is no longer overtaken after an upgrade from 1.0.0-rc.2', () => {
+    const log = new OldDepotLog();
+    blockRoom(log);
+    log.run(ADA, 'room', 'tell', 'hub', 'store', 1);
+    log.activateSemantics(7);
+    log.run(ADA, 'room', 'tell', 'hub', 'store', 3);
+    log.settle(EVE);
+    log.run(BACKEND, 'a', 'remove');
+    expect([log.read('hub'), log.status]).toEqual([[1, 2, 3], NONE]);
   });
 
   it('runs in both parts after a split has divided the holdings of its user', () => {
     const log = new DepotLog();
     const eve = createUser({ entities: 6 });
-    log.run(eve, 'a', 'publish', 15);
+    log.run(eve, 'a', 'publish', 21);
     expect(log.status.waiting).toBe(4);
     const child = new DepotLog('chat--2', log);
     log.finishSplit(log.startSplit(child));
@@ -95,11 +117,71 @@ describe('work that fits later', () => {
   });
 });
 
+describe('a user in debt', () => {
+  const eve = createUser({ storedBytes: 100_000 });
+  const getUsed = (log: DepotLog): number => log.replica.quotas.getUsed('eve', 'storedBytes');
+
+  it('can neither delay nor reorder a message that was accepted before', () => {
+    const log = new DepotLog();
+    const sizes = [150_000, ...Array.from({ length: 12 }, () => 5_000)];
+    const notes = sizes.map((size, at): Request => ['a', 'tell', `note${at}`, 'store', size]);
+    log.runBatch(eve, [
+      ...notes,
+      ['team', 'tell', 'doc', 'store', 3_500],
+      ['team', 'tell', 'doc', 'store', 3_501],
+    ]);
+    log.run(ADA, 'team', 'tell', 'doc', 'store', 1);
+    expect(getUsed(log)).toBeGreaterThan(200_000);
+    expect(log.read('doc')).toEqual([3_500, 3_501, 1]);
+  });
+
+  it('is refused before any of its messages waits, and can still delete by a message', () => {
+    const log = new DepotLog();
+    expect(() => {
+      for (let left = 30; left > 0; left--) log.run(eve, 'a', 'tell', 'history', 'store', 10_000);
+    }).toThrow('quota of 100000 storedBytes');
+    expect([log.status, getUsed(log) < 110_000]).toEqual([NONE, true]);
+    log.run(eve, 'a', 'purge', 'history');
+    expect(getUsed(log)).toBeLessThan(1_000);
+  });
+
+  it('is refused within one entry, before the data in its messages is stored', () => {
+    const log = new DepotLog();
+    const requests = Array.from({ length: 40 }, (): Request => ['a', 'publish', 1, 10_000]);
+    log.runBatch(eve, requests);
+    expect(log.read('r0')).toHaveLength(10);
+  });
+
+  it('has timers that wait instead of their messages', () => {
+    const log = new DepotLog();
+    const small = createUser({ storedBytes: 2_000 });
+    log.runBatch(
+      small,
+      Array.from({ length: 4 }, (_, at): Request => ['a', 'tellLater', at + 1, 2_400]),
+    );
+    for (let left = 4; left > 0; left--) {
+      log.clockMs += 1;
+      log.settle(small);
+    }
+    const { records } = log.replica.messages.list({ state: 'waiting' });
+    expect(records.map(({ kind }) => kind)).toEqual(['timer', 'timer']);
+  });
+});
+
+/** Makes a message from `room` to `hub` wait for Eve's quota, until `a` is removed. */
+function blockRoom(log: DepotLog): void {
+  log.run(EVE, 'a', 'plan', 1);
+  log.run(EVE, 'room', 'tell', 'hub', 'plan', 2);
+}
+
+type Request = readonly [key: string, method: keyof Depot, ...args: unknown[]];
+
 type Work = 'plan' | 'publish' | 'store';
 
 class Depot extends StateMachine {
   static override readonly roles = ['*'];
   static override readonly access = 'everybody';
+  static override readonly commandsThatAddData = ['store', 'plan', 'publish'];
 
   private texts: string[] = [];
 
@@ -124,6 +206,14 @@ class Depot extends StateMachine {
 
   @cmd tell(key: string, method: Work, size: number): void {
     this.send(Depot, 'depots', key)[method](size);
+  }
+
+  @cmd tellLater(delayMs: number, size: number): void {
+    this.schedule(delayMs, 'tell', 'history', 'store', size);
+  }
+
+  @cmd purge(key: string): void {
+    this.send(Depot, 'depots', key).remove();
   }
 
   @cmd defer(method: Work, size: number, bytes = 0): void {
@@ -152,6 +242,8 @@ cmd store(size: number, load?: string): void
 cmd plan(count: number): void
 cmd publish(readers: number, bytes?: number): void
 cmd tell(key: string, method: string, size: number): void
+cmd tellLater(delayMs: number, size: number): void
+cmd purge(key: string): void
 cmd defer(method: string, size: number, bytes?: number): void
 cmd drop(timer: number): void
 cmd remove(): void
@@ -189,16 +281,21 @@ class DepotLog extends GroupLog {
     if (this.status.waiting === 0) return super.append(proposal, principal);
     const restored = createReplica();
     restored.restore(this.replica.snapshot());
-    const data = encodeTimestampedProposal(1_000_000, encodeProposal(proposal), principal);
+    const data = encodeTimestampedProposal(this.clockMs, encodeProposal(proposal), principal);
     restored.apply({ index: restored.appliedIndex + 1, term: 1, data });
     const result = super.append(proposal, principal);
     expect(restored.stateHash()).toBe(this.replica.stateHash());
     return result;
   }
 
-  run(user: LoggedPrincipal, key: string, method: keyof Depot, ...args: readonly unknown[]): void {
+  run(user: LoggedPrincipal, ...request: Request): void {
+    this.runBatch(user, [request]);
+  }
+
+  runBatch(user: LoggedPrincipal, requests: readonly Request[]): void {
     const origin = { session: this.open(user), sequence: 1, acknowledged: 0 };
-    this.append({ kind: 'command', origin, calls: [createCall(method, [key, ...args], DEPOTS)] }, user);
+    const calls = requests.map(([key, method, ...args]) => createCall(method, [key, ...args], DEPOTS));
+    this.append({ kind: 'command', origin, calls }, user);
     this.settle(user);
   }
 
@@ -211,5 +308,18 @@ class DepotLog extends GroupLog {
 
   read(key: string): unknown {
     return decodeValue(this.replica.queries.run(createCall('read', [key], DEPOTS)));
+  }
+}
+
+class OldDepotLog extends DepotLog {
+  override activate(): void {
+    this.activateSemantics(6);
+  }
+
+  activateSemantics(version: number): void {
+    const machines = listVersions(this.replica).filter(
+      (own) => own.machine !== SEMANTICS_MACHINE || own.version === version,
+    );
+    this.append({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 }

@@ -52,7 +52,7 @@ qry read(): string[]
 
 const STOPS = machineId('stops');
 const QUOTA = 5;
-const ELSEWHERE = 'messages in another part';
+const ELSEWHERE = 'in another part';
 
 const createUser = (id: string, quotas: Partial<LoggedPrincipal['quotas']> = {}): LoggedPrincipal => ({
   id,
@@ -85,14 +85,14 @@ test.each([
   expect(tree.read(route.at(-1)!)).toEqual(['ada', 'eve']);
 });
 
-test('a user whose messages wait in another part can free the room for them', () => {
+test('a debt in another part refuses its user before a message waits, until it frees room', () => {
   const tree = new Tree();
   const eve = createUser(EVE.id, { storedBytes: 5_000 });
   const accepted = tree.press(eve, NEAR, [FAR], String);
-  const first = tree.read(FAR);
+  expect(tree.read(FAR)).toEqual(count(accepted));
+  tree.run(createUser(EVE.id), NEAR, 'pass', [FAR], 'with a raised quota');
   tree.run(eve, FAR, 'remove');
   tree.settle();
-  expect([...first, ...tree.read(FAR)]).toEqual(count(accepted));
   tree.run(eve, NEAR, 'pass', [FAR], 'more');
 });
 
@@ -136,14 +136,18 @@ test('a raised quota takes effect at once, and a share also stops a user', () =>
 
 test('a user stays stopped when its senders and its waiting messages move to new parts', () => {
   const tree = new Tree();
-  const eve = createUser(EVE.id, { storedBytes: 5_000 });
-  tree.press(eve, MIDDLE, [FAR], String);
+  const eve = createUser(EVE.id, { storedBytes: 1_000 });
+  // Only a burst gets past the report of the debt.
+  for (const text of count(QUOTA)) tree.run(eve, MIDDLE, 'pass', [FAR], text);
+  tree.settle();
   tree.split(MIDDLE, 1 / 4);
   expect(tree.press(eve, MIDDLE, [FAR])).toBe(0);
   tree.split(FAR, 3 / 4);
   expect(tree.press(eve, MIDDLE, [FAR])).toBe(0);
-  tree.run(eve, FAR, 'remove');
-  tree.settle();
+  for (let left = 3; left > 0; left--) {
+    tree.run(eve, FAR, 'remove');
+    tree.settle();
+  }
   tree.run(eve, MIDDLE, 'pass', [FAR], 'more');
 });
 

@@ -161,14 +161,14 @@ describe.each(['plain', 'cached', 'hooked', 'rows', 'map'])('the single machine 
     log.run(eve, to(name, 'set', 'more', TEXT));
   });
 
-  test('charges messages, which wait at twice the quota, and run when there is room', () => {
+  test('charges messages, and refuses their sender at the quota until there is room', () => {
     const log = new UserLog();
-    log.press(eve, 'messages', (at) => to('couriers', 'carry', 'eve', name, `${at}`, TEXT));
-    expect(log.replica.quotas.getUsed('eve', limit)).toBeLessThanOrEqual(41_000);
+    log.press(eve, limit, (at) => to('couriers', 'carry', 'eve', name, `${at}`, TEXT));
+    expect(log.replica.quotas.getUsed('eve', limit)).toBeLessThanOrEqual(23_000);
     log.run(createUser('ada'), to('couriers', 'carry', 'eve', name, 'ada', TEXT));
     expect(log.replica.quotas.getUsed('ada', limit)).toBeGreaterThan(TEXT.length);
     for (let at = 0; at < 8; at++) log.run(BACKEND, to(name, 'delete', `${at}`));
-    log.append({ kind: 'user-turns', users: ['eve'] }, eve);
+    log.run(eve, to('couriers', 'carry', 'eve', name, 'more', TEXT));
     expect(log.replica.messages.status.pending).toBe(0);
   });
 

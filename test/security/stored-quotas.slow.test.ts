@@ -57,6 +57,15 @@ describe('holdings', () => {
     expect(() => log.run(eve, hoard('a', 'post', 'd', 1))).toThrow('quota of 2 entities');
   });
 
+  test('a user above storedBytes can send short messages, up to one and a half times the quota', () => {
+    const log = new UserLog();
+    log.run(createUser('eve'), hoard('a', 'add', 'x', 14_000));
+    const post = (storedBytes: number) =>
+      log.run(createUser('eve', { storedBytes }), hoard('a', 'post', 'b', 1));
+    post(10_000);
+    expect(() => post(9_000)).toThrow('quota of 9000 storedBytes');
+  });
+
   test('the writers of a shared entity pay for their own bytes', () => {
     const [log, eve] = [new UserLog(), createUser('eve')];
     log.run(BACKEND, hoard('room', 'add', 'x', 50_000));

@@ -79,11 +79,11 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     replace: 'const shared = false ?',
   },
   {
-    name: 'room: a full quota stops the messages of other users',
+    name: 'room: a full quota stops the messages of other senders',
     test: 'test/messages/room.test.ts',
     file: `${MACHINE}/replica/messages/messages.ts`,
-    find: 'isOfUser && hasOtherUsers',
-    replace: 'false',
+    find: 'const own = mustMove',
+    replace: 'const own = false',
   },
   {
     name: 'room: an upgrade wakes no letter',

@@ -1,4 +1,3 @@
-import { qry } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
@@ -17,29 +16,21 @@ const LIFE_MS = 1_000;
 
 const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
 
+/** Some messages of the ring schedule so many timers that they wait for the quota of their user. */
 class SharedHoard extends Hoard {
-  private readonly receivedByUser = new Map<string, number[]>();
-
   override receive(number: number): void {
     super.receive(number);
-    const { id } = this.context.principal;
-    this.receivedByUser.set(id, [...(this.receivedByUser.get(id) ?? []), number]);
-  }
-
-  @qry readByUser(): number[][] {
-    return [...this.receivedByUser.values()];
+    if (number % 16 === 0) for (let left = 5; left > 0; left--) this.schedule(300, 'clear');
   }
 }
 
-defineOperations(SharedHoard, `\nmachine SharedHoard${OPERATIONS}qry readByUser(): number[][]\n`);
-
-const sort = (numbers: readonly number[]): number[] => numbers.toSorted((left, right) => left - right);
+defineOperations(SharedHoard, `\nmachine SharedHoard${OPERATIONS}`);
 
 /** Two users share entities, reach their quotas and wait for turns and for room. Nothing is lost, or stays counted. */
 export const quotas: Feature = {
   name: 'quotas',
   needs: ['entities'],
-  create: ({ has, note }) => ({
+  create: ({ note }) => ({
     machines: { hoards: () => entities(SharedHoard) },
     security: { principals: [{ id: 'backend', roles: ['decoraft:admin'] }], access: { quotas: QUOTAS } },
     use({ random, sleep, spawn }) {
@@ -73,14 +64,8 @@ export const quotas: Feature = {
       let existing = 0;
       for (const key of RING) {
         const [{ sent }, next] = await Promise.all([read(key), read(getNext(key))]);
-        const isComplete =
-          next.received.length === sent && sort(next.received).every((number, at) => number === at + 1);
-        // On a nearly full node, a message waits for its user's share of the space. Other users may then pass it.
-        const sequences = has('full-nodes')
-          ? await call(client, 'hoards', getNext(key)).read<number[][]>('readByUser')
-          : [next.received];
         check(
-          isComplete && sequences.every((numbers) => numbers.join() === sort(numbers).join()),
+          next.received.length === sent && next.received.every((number, at) => number === at + 1),
           'turns-keep-order',
           `${key} has sent ${sent} messages, but ${next.received.join()} ran`,
         );

@@ -226,7 +226,8 @@ export class Containment implements CallSupervisor {
       return { call, position, isLarge, isSuspect: isInherited, limitMs: usualMs };
     const identity = identifyCall(call);
     const isSuspect = isInherited || this.quarantine.isSuspect(identity);
-    return { call, position, isLarge, isSuspect, limitMs: this.quarantine.getLimitMs(identity, usualMs) };
+    const limitMs = call.hasFullLimit ? usualMs : this.quarantine.getLimitMs(identity, usualMs);
+    return { call, position, isLarge, isSuspect, limitMs };
   }
 
   // Calls of this node alone

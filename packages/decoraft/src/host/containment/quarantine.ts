@@ -6,7 +6,8 @@
  *
  * 1. After its second fault, a culprit is refused before its call runs or enters the log: see `getCulprit`.
  * 2. After its third fault, a method gets a shorter time limit. That covers timers, messages and migrations, which
- *    cannot be refused, and callers that change their keys. Each user has its own count.
+ *    cannot be refused, and callers that change their keys. Each user has its own count. A timer or message that
+ *    exceeds only that limit gets another try: see `UserCall.hasFullLimit`.
  * 3. After ten faults, a trusted client must pause that method for a second after each further one.
  *
  * Every node reads the verdicts, so a new leader continues with the same counts. The faults of queries stay on their node.

@@ -201,7 +201,7 @@ export class SessionQuotas {
  */
 function chargeSessionInDebt(replica: Replica, account: Account): void {
   const { id, quotas } = account;
-  const debt = replica.quotas.findDebt({ cause: 'client', principal: { id, roles: [], quotas } });
+  const debt = replica.quotas.findSessionDebt({ cause: 'client', principal: { id, roles: [], quotas } });
   if (debt && quotas.loggedBytes < Infinity) account.countLogged(quotas.loggedBytes / SESSIONS_IN_DEBT);
 }
 

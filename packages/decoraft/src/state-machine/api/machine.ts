@@ -200,6 +200,8 @@ export abstract class StateMachine {
    * adds data by running it and rolling it back. That is impossible for a command that the undo log cannot
    * record, such as one that freezes a part of the state: without this list, the node refuses such a command. The
    * list does not cover the commands that a subclass adds or overrides.
+   *
+   * A user above its quota can send no messages to the listed commands, but still to the others, such as a deletion.
    */
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 

@@ -5,7 +5,8 @@
  * replicas decide alike, whatever their options.
  *
  * **Holdings** are counted where they are stored, like an index, so the counts follow them through snapshots,
- * splits and restores. This file adds them up, and applies the rule of `base/ledger.ts`.
+ * splits and restores. This file adds them up, and applies the rule of `base/ledger.ts`. Accepted work may exceed
+ * a quota: see `debts.ts`.
  *
  * **Time** differs between replicas, so they count runs. After `runsPerTurn` of them, the deferred work of a
  * user waits for a turn: an entry that `host/duties/user-limits.ts` appends when the user's time is paid for.
@@ -23,6 +24,7 @@ import {
 } from '../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
 import type { CommandPosition } from './calls/running-command.js';
+import { DEBT_HOLDINGS, type DebtHolding, isLight, isSize, type Sending } from './debts.js';
 import { SUSPENDED } from './entry-result.js';
 import type { Capacity } from './messages/capacity.js';
 import { type Message, weighCall } from './messages/delivery.js';
@@ -185,7 +187,7 @@ export class GroupLedger {
     if (this.getUsed(user.id, 'messages') === 0) return 0;
     let exhausted = 0;
     const { findExcess, stopsAt } = this.#rules;
-    for (const overdraft of [stopsAt.client, stopsAt.message, stopsAt.cleanup]) {
+    for (const overdraft of [stopsAt.client, stopsAt.message, stopsAt.lightMessage, stopsAt.cleanup]) {
       const need = this.#createNeed(user, 'messages', 1, overdraft);
       if (!findExcess(this.#toClaim(need))) break;
       exhausted = toAllowance(need);
@@ -205,26 +207,70 @@ export class GroupLedger {
     store?: TimerStore,
   ): Shortage | undefined {
     if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
-    // A refusal would leave the session's locks taken. `findDebt` limits the user's new sessions instead.
+    // A refusal would leave the session's locks taken. `findSessionDebt` limits the user's new sessions instead.
     if (cause === 'session-end') return undefined;
-    const overdraft = this.#rules.stopsAt[cleanup ? 'cleanup' : cause];
+    const { running } = this.#core.messages;
+    const kind = running && isLight(running, { added, holding }, this.#rules) ? 'lightMessage' : cause;
+    const overdraft = this.#rules.stopsAt[cleanup ? 'cleanup' : kind];
     return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
   }
 
-  /**
-   * Checks whether deferred work has taken a user so far above its limits that it must stop.
-   *
-   * @param messageWeight The messages of the running command; without it, the work is `sessionEnded()`.
-   */
-  findDebt({ cause, cleanup, principal }: Claimant, messageWeight?: number): Shortage | undefined {
+  /** Checks whether `sessionEnded()` has taken a user so far above its limits that its new sessions must stop. */
+  findSessionDebt({ cause, cleanup, principal }: Claimant): Shortage | undefined {
     if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
-    const overdraft = messageWeight === undefined ? this.#rules.stopsAt.cleanup : 1;
-    const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0, overdraft));
-    if (messageWeight === undefined)
-      return check('storedBytes') ?? check('machineBytes') ?? check('timers') ?? check('messages');
-    const mayDelete =
-      messageWeight + this.getUsed(principal.id, 'messages') <= this.#rules.messagesAboveQuota;
-    return check('entities') ?? (mayDelete ? undefined : (check('storedBytes') ?? check('machineBytes')));
+    const check = (holding: Holding) =>
+      this.#check(this.#createNeed(principal, holding, 0, this.#rules.stopsAt.cleanup));
+    return check('storedBytes') ?? check('machineBytes') ?? check('timers') ?? check('messages');
+  }
+
+  /** Checks whether a user is so far above its limits that its command or timer must not start a chain of messages. */
+  findDebt({ cause, cleanup, principal }: Claimant, sending: Sending): Shortage | undefined {
+    const { debts, messagesAboveQuota } = this.#rules;
+    const startsChain = cause === 'client' || (cause === 'timer' && debts !== undefined);
+    if (!principal?.quotas || !startsChain || cleanup) return undefined;
+    const hasFewMessages = sending.totalWeight + this.getUsed(principal.id, 'messages') <= messagesAboveQuota;
+    if (!debts) {
+      const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0));
+      return (
+        check('entities') ?? (hasFewMessages ? undefined : (check('storedBytes') ?? check('machineBytes')))
+      );
+    }
+
+    const { harmless, ordinary, short } = debts.stopsAt;
+    const mayDelete = hasFewMessages && !sending.addsData && sending.argumentBytes <= debts.shortBytes;
+    // The commands of one entry all run before their messages, so the data in those messages must count already.
+    const pendingBytes = this.#core.messages.state.mailboxes.argumentBytesByUser.get(principal.id);
+    const check = (holding: DebtHolding): Shortage | undefined => {
+      if (cause === 'timer') return this.#check(this.#createNeed(principal, holding, 0, harmless));
+      const need = this.#createNeed(principal, holding, isSize(holding) ? pendingBytes : 0, ordinary);
+      if (sending.addsData === false)
+        return this.#checkAllParts(holding, { ...need, overdraft: harmless, room: null });
+      if (!mayDelete || holding === 'entities') return this.#checkAllParts(holding, need);
+      return (
+        this.#checkAllParts(holding, { ...need, overdraft: short }) ??
+        this.#check({ ...need, overdraft: debts.shortStopsAtShare, limit: null })
+      );
+    };
+    for (const holding of DEBT_HOLDINGS) {
+      const shortage = check(holding);
+      // The debt comes from earlier commands, so this one may fit later.
+      if (shortage) return { ...shortage, isTooLarge: false };
+    }
+    return undefined;
+  }
+
+  /** Returns how much a user holds here if that is above its quota, and otherwise 0. For other parts of the group. */
+  getOverdrawn(user: LoggedPrincipal, holding: DebtHolding): number {
+    if (!this.#rules.debts) return 0;
+    const used = this.getUsed(user.id, holding);
+    return used > toAllowance(this.#createNeed(user, holding, 0)) ? used : 0;
+  }
+
+  #checkAllParts(holding: DebtHolding, need: QuotaNeed): Shortage | undefined {
+    const remote = this.#core.features.ownership.backlogs?.getRemoteDebt(need.user, holding) ?? 0;
+    return remote > toAllowance(need)
+      ? { ...createRemoteExcess(need.user, holding), need }
+      : this.#check(need);
   }
 
   /** Whether a due timer of this principal may leave its entity on disk, and wait in the heap if it must. */
@@ -261,14 +307,14 @@ export class GroupLedger {
 
   #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
     const { ownership } = this.#core.features;
-    const { findExcess } = this.#rules;
+    const { debts, findExcess } = this.#rules;
     const claim = this.#toClaim(need, letter, store);
-    if (need.holding !== 'messages' || !ownership.hasNeighbours) return findExcess(claim);
-    // Arriving messages can take a user above any limit. If these waited, two groups could deadlock.
-    if (claim.isReplacement) return undefined;
+    if (need.holding !== 'messages') return findExcess(claim);
+    // Light messages, and those of another group, can take a user above this limit. Only running them makes room.
+    if (claim.isReplacement && (debts || ownership.hasNeighbours)) return undefined;
     const remote = ownership.backlogs?.getRemote(need.user) ?? 0;
     const isFullElsewhere = remote > 0 && remote >= toAllowance(need);
-    return findExcess(claim) ?? (isFullElsewhere ? createRemoteExcess(need.user) : undefined);
+    return findExcess(claim) ?? (isFullElsewhere ? createRemoteExcess(need.user, 'messages') : undefined);
   }
 
   /** Prefers the quotas in the current entry, if it is the user's: deferred work has inherited older ones. */
@@ -407,8 +453,9 @@ function toAllowance({ limit, overdraft }: QuotaNeed): number {
   return overdraft * Math.min(limit ?? Infinity, Number.MAX_SAFE_INTEGER);
 }
 
-function createRemoteExcess(user: string): Excess {
-  const problem = `${JSON.stringify(user)} is at its limit of messages in another part of the group`;
-  const remedy = 'retry later, see `decoraft messages`, or raise quotas.messages in startNode';
-  return { isTooLarge: false, message: `${problem}; ${remedy}`, data: { quota: 'messages' } };
+function createRemoteExcess(user: string, holding: Holding): Excess {
+  const problem = `${JSON.stringify(user)} is at its limit of ${holding} in another part of the group`;
+  const step = holding === 'messages' ? 'retry later, see `decoraft messages`' : 'release some';
+  const remedy = `${step}, or raise quotas.${LIMITS[holding].setting} in startNode`;
+  return { isTooLarge: false, message: `${problem}; ${remedy}`, data: { quota: holding } };
 }

@@ -23,6 +23,7 @@ import type { PausableWork } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
+import type { DebtHolding } from './debts.js';
 import type { Holding } from './shortage.js';
 import type { TransactionCheck } from '../state/undo-log.js';
 
@@ -138,6 +139,8 @@ export interface UserBacklogs {
   readonly outgoing: Pick<Ledger, 'entries' | 'get' | 'total'>;
   /** Returns the highest result of `GroupLedger.getExhausted` that another group has reported, or 0. */
   getRemote(user: string): number;
+  /** The same for `GroupLedger.getOverdrawn`. */
+  getRemoteDebt(user: string, holding: DebtHolding): number;
   /** Updates the reports of this group at once. */
   review(): void;
 }

@@ -31,6 +31,8 @@ export type Need =
   | { readonly kind: 'events'; readonly queue: string }
   /** Room for a dead letter, within this multiple of the limit. */
   | { readonly kind: 'dead-letter'; readonly maxFraction: number }
+  /** A try with the full time limit, after the faults of other calls had shortened it. */
+  | { readonly kind: 'full-limit' }
   /** The end of the background work that builds the indexes of the receiver's tables. */
   | { readonly kind: 'index' }
   /** Other code. `missing` is set if the command sends to a machine that the group has not activated. */

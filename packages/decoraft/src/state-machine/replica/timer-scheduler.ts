@@ -19,6 +19,7 @@ import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.
 import type { Digest } from '../state/digest.js';
 import type { CommandPosition, CommandRun } from './calls/running-command.js';
 import { demand, noteShortage } from './calls/transient-errors.js';
+import type { Sending } from './debts.js';
 import { type Address, type Delivery, type NewMessage, weighCall } from './messages/delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
@@ -27,6 +28,7 @@ import type { QuotaNeed, Shortage } from './shortage.js';
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
   readonly entityOptions?: RegisteredMachine['entityOptions'];
+  readonly addsData?: RegisteredMachine['addsData'];
 }
 
 /** The parts of a group that its commands need to schedule timers and send messages. */
@@ -48,7 +50,7 @@ export interface SchedulingGroup {
       added: number,
       store?: TimerStore,
     ): Shortage | undefined;
-    findDebt(command: CommandPosition, messageWeight: number): Shortage | undefined;
+    findDebt(command: CommandPosition, sending: Sending): Shortage | undefined;
   };
   /** Returns the command that is running. */
   readonly getRun: () => CommandRun;
@@ -194,10 +196,14 @@ export class MachineTimerScheduler implements TimerScheduler {
     });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
     const weight = this.#messageWeight + weighCall(message);
-    noteShortage(run, messages.findShortage(message, uncommitted, position.cause));
+    noteShortage(run, messages.findShortage(message, uncommitted, position.cause, this.#address));
     noteShortage(run, quotas.findShortage(position, 'messages', weight));
     if (position.principal?.quotas && run.machine.isTransactional)
-      run.position.debt ??= quotas.findDebt(position, weight);
+      run.position.debt ??= quotas.findDebt(position, {
+        argumentBytes: message.args.length,
+        totalWeight: weight,
+        addsData: receiver.addsData?.get(request.method),
+      });
     this.#messageWeight = weight;
     // After a shortage, the command only continues to be measured, so its arguments need not take memory.
     this.#messages.push(run.position.shortage ? { ...message, args: NO_BYTES } : message);

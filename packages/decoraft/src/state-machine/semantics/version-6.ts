@@ -11,6 +11,15 @@ const KIB = 1_024;
 const MIB = 1_024 * KIB;
 const HOUR_MS = 3_600_000;
 
+interface DebtRules {
+  /** The multiple of a quota above which a user can start no more messages of each kind. */
+  readonly stopsAt: Readonly<Record<'ordinary' | 'short' | 'harmless', number>>;
+  /** The same for a short message and the user's share of a room. Below the multiple at which messages wait. */
+  readonly shortStopsAtShare: number;
+  /** The most encoded arguments of a short message, including the key of its receiver. */
+  readonly shortBytes: number;
+}
+
 export const VERSION_6 = {
   version: 6,
 
@@ -56,6 +65,12 @@ export const VERSION_6 = {
   },
 
   messages: {
+    /** Whether a message that waits for its user also stops the messages that its sender sends for other users. */
+    keepsOrder: false,
+    /** While fewer mailboxes wait, a letter that has exceeded a shortened time limit gets a try with the full one. */
+    maxWaitingForFullLimit: 0,
+    /** The pause of those tries after one of them has had a fault, in multiples of its time limit. */
+    fullLimitPauseFactor: 4,
     /**
      * For each message that an entry has added, it may run this many more letters than other entries. Otherwise
      * clients could add messages faster than the group runs them.
@@ -117,7 +132,11 @@ export const VERSION_6 = {
      * The multiple of a quota that each cause may fill. Accepted work needs room to finish, and a command that
      * cleans up must still run after that.
      */
-    stopsAt: { client: 1, message: 2, timer: 2, cleanup: 4 },
+    stopsAt: { client: 1, message: 2, timer: 2, lightMessage: 2, cleanup: 4 },
+    /** A message is light if it is among the first of its chain, and adds at most this for each KiB that it has. */
+    light: { hops: 4, bytes: 4 * KIB, messages: 4, others: 1 },
+    /** See `replica/debts.ts`. */
+    debts: undefined as DebtRules | undefined,
     /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
     callBytes: 2 * KIB,
     /**

@@ -9,5 +9,11 @@ export const VERSION_7: typeof VERSION_6 = {
   version: 7,
   ownSnapshots: { maxTestedBytes: 16_384, isCorrectable: true },
   commands: { ...VERSION_6.commands, hasDigests: true },
+  messages: { ...VERSION_6.messages, keepsOrder: true, maxWaitingForFullLimit: 1_000 },
+  quotas: {
+    ...VERSION_6.quotas,
+    stopsAt: { ...VERSION_6.quotas.stopsAt, lightMessage: 3 },
+    debts: { stopsAt: { ordinary: 1, short: 1.5, harmless: 2.5 }, shortStopsAtShare: 1.1, shortBytes: 256 },
+  },
   workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
 };

@@ -172,7 +172,7 @@ export class MeteredCommand {
     const rules = position.semantics.entityMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
-    this.#debt = options.addsSession ? quotas.findDebt(position) : undefined;
+    this.#debt = options.addsSession ? quotas.findSessionDebt(position) : undefined;
     this.#isExact =
       !entity.exists ||
       this.#debt !== undefined ||

@@ -8,11 +8,15 @@
  * A report stops new messages in all directions, as the limit does in an unsplit group. Otherwise a user
  * could send them through a nearby entity: a message that only passes itself on is never stopped.
  *
+ * A part also reports the debts that arriving messages have caused, so that all parts refuse the user's commands
+ * before its messages have to wait: see `replica/debts.ts`.
+ *
  * Reports take the lane `state`, where no message delays them. None returns to its sender,
  * so in a tree none can keep itself alive.
  */
 import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
+import { DEBT_HOLDINGS, type DebtHolding } from '../../replica/debts.js';
 import { type Message, weighCall } from '../../replica/messages/delivery.js';
 import type { Feature, UserBacklogs } from '../../replica/seams.js';
 import type { Section } from '../../replica/snapshot/sections.js';
@@ -20,8 +24,12 @@ import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
-/** `BacklogItem.exhausted` by user, without zeros. */
+/** `BacklogItem.exhausted` by subject, without zeros. */
 type Reports = Map<string, number>;
+
+/** The subject of a report on messages is the ID of their user, which has no control characters. */
+const toDebtSubject = (user: string, holding: DebtHolding): string => `${user}\n${holding}`;
+const parseSubject = (subject: string) => subject.split('\n') as [user: string, holding?: DebtHolding];
 
 interface Neighbour {
   readonly received: Reports;
@@ -79,11 +87,15 @@ export class Backlogs implements Feature, UserBacklogs {
   }
 
   /** @param except A neighbour whose report does not count. */
-  getRemote(user: string, except?: string): number {
+  getRemote(subject: string, except?: string): number {
     let highest = 0;
     for (const [group, { received }] of this.#state.neighbours)
-      if (group !== except) highest = Math.max(highest, received.get(user) ?? 0);
+      if (group !== except) highest = Math.max(highest, received.get(subject) ?? 0);
     return highest;
+  }
+
+  getRemoteDebt(user: string, holding: DebtHolding): number {
+    return this.#state.neighbours.size > 0 ? this.getRemote(toDebtSubject(user, holding)) : 0;
   }
 
   /** Must be called right after a message was added to the lane `messages`. */
@@ -107,7 +119,7 @@ export class Backlogs implements Feature, UserBacklogs {
   noteArrived({ principal }: Message): void {
     if (!principal?.quotas) return;
     const exhausted = this.#state.watched.get(principal.id)?.exhausted ?? 0;
-    if (this.#replica.quotas.getExhausted(principal) <= exhausted) return;
+    if (this.#replica.quotas.getExhausted(principal) <= exhausted && !this.#hasDebt(principal)) return;
     this.#state.watched.set(principal.id, { principal, exhausted });
     // Only the next entry reports it, because most messages run at the end of this one.
     this.#state.dueMs = 0;
@@ -118,8 +130,9 @@ export class Backlogs implements Feature, UserBacklogs {
     if (watched.size === 0) return;
     for (const [user, own] of watched) {
       own.exhausted = this.#replica.quotas.getExhausted(own.principal);
-      if (own.exhausted === 0) watched.delete(user);
-      for (const group of this.#groups) this.#report(group, user);
+      if (own.exhausted === 0 && !this.#hasDebt(own.principal)) watched.delete(user);
+      for (const group of this.#groups)
+        for (const subject of listSubjects(user)) this.#report(group, subject);
     }
     this.#state.dueMs = this.#replica.time + this.#replica.semantics.splits.reviewMs;
     this.#state.stamp = this.#stamp;
@@ -138,17 +151,28 @@ export class Backlogs implements Feature, UserBacklogs {
       ...received.keys(),
       ...sent.keys(),
     ]);
-    for (const user of new Set([...watched.keys(), ...reported])) this.#report(group, user);
+    const own = [...watched.keys()].flatMap(listSubjects);
+    for (const subject of new Set([...own, ...reported])) this.#report(group, subject);
   }
 
-  #report(group: string, user: string): void {
-    const own = this.#state.watched.get(user)?.exhausted ?? 0;
-    const exhausted = Math.max(own, this.getRemote(user, group));
-    const sent = this.#state.neighbours.get(group)?.sent.get(user) ?? 0;
+  #report(group: string, subject: string): void {
+    const exhausted = Math.max(this.#getOwn(subject), this.getRemote(subject, group));
+    const sent = this.#state.neighbours.get(group)?.sent.get(subject) ?? 0;
     // A neighbour that is down must not fill the memory of this group.
     if (exhausted === sent || !this.#split.hasRoom(group, 'state')) return;
-    setReport(this.#getNeighbour(group).sent, user, exhausted);
-    this.#split.send(group, { kind: 'backlog', user, exhausted });
+    setReport(this.#getNeighbour(group).sent, subject, exhausted);
+    this.#split.send(group, { kind: 'backlog', user: subject, exhausted });
+  }
+
+  #getOwn(subject: string): number {
+    const [user, holding] = parseSubject(subject);
+    const own = this.#state.watched.get(user);
+    if (!own) return 0;
+    return holding ? this.#replica.quotas.getOverdrawn(own.principal, holding) : own.exhausted;
+  }
+
+  #hasDebt(user: LoggedPrincipal): boolean {
+    return DEBT_HOLDINGS.some((holding) => this.#replica.quotas.getOverdrawn(user, holding) > 0);
   }
 
   /** The neighbours, without a child that is being copied to: a copy that starts again empties its queue. */
@@ -157,11 +181,16 @@ export class Backlogs implements Feature, UserBacklogs {
     return this.#split.isChild ? [this.#split.state.parent, ...children] : children;
   }
 
-  /** Changes whenever a message of a user is added or removed, or the room of all users changes. */
+  /** Changes whenever a message, a timer or data of a user is added or removed, or the room of all users changes. */
   get #stamp(): string {
-    const { limits, messages, quotas } = this.#replica;
+    const { entities, limits, messages, quotas, semantics, timers } = this.#replica;
     const added = messages.state.lastId + this.#split.state.lastNumber;
-    return `${added}/${quotas.getTotal('messages')}/${limits.current.messageBytes}`;
+    const parts = [added, quotas.getTotal('messages'), limits.current.messageBytes];
+    if (semantics.quotas.debts) {
+      const timerCount = timers.count + entities.timerCount + messages.state.mailboxes.byUser.timer.total;
+      parts.push(quotas.getTotal('storedBytes'), quotas.getTotal('machineBytes'), timerCount);
+    }
+    return parts.join('/');
   }
 
   #getNeighbour(group: string): Neighbour {
@@ -175,9 +204,13 @@ export class Backlogs implements Feature, UserBacklogs {
   }
 }
 
-function setReport(reports: Reports, user: string, exhausted: number): void {
-  if (exhausted > 0) reports.set(user, exhausted);
-  else reports.delete(user);
+function listSubjects(user: string): string[] {
+  return [user, ...DEBT_HOLDINGS.map((holding) => toDebtSubject(user, holding))];
+}
+
+function setReport(reports: Reports, subject: string, exhausted: number): void {
+  if (exhausted > 0) reports.set(subject, exhausted);
+  else reports.delete(subject);
 }
 
 function createState(): BacklogState {

@@ -77,8 +77,9 @@ export interface MessageItem {
 /** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */
 export interface BacklogItem {
   readonly kind: 'backlog';
+  /** The subject of the report: the ID of a user, for a debt also with its holding. */
   readonly user: string;
-  /** The highest result of `GroupLedger.getExhausted` in the sender and the groups beyond it. */
+  /** The highest result of `GroupLedger.getExhausted` or `getOverdrawn` in the sender and the groups beyond it. */
   readonly exhausted: number;
 }
 

@@ -67,9 +67,18 @@ export function describeCommand(
   method: CommandMethod,
   key: string | undefined,
   args: Uint8Array,
-  { principal, session }: Pick<UserCall, 'principal' | 'session'>,
+  { hasFullLimit, principal, session }: Pick<UserCall, 'hasFullLimit' | 'principal' | 'session'>,
 ): UserCall {
-  return { machine: method.machine, method: method.where, key, principal, session, args, reader: method };
+  return {
+    machine: method.machine,
+    method: method.where,
+    key,
+    principal,
+    session,
+    args,
+    reader: method,
+    hasFullLimit,
+  };
 }
 
 export interface BoundOperationOptions {

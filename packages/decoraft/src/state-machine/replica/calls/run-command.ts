@@ -199,11 +199,12 @@ export class CommandRunner {
   }
 
   /** Runs a message, or the command of a due timer. */
-  deliver(message: Call & Partial<Message>): DeliveryOutcome {
+  deliver(message: Call & Partial<Message>, hasFullLimit = false): DeliveryOutcome {
     const { codec, dispatcher, listeners } = this.#options;
     const cause = message.timer === undefined ? 'message' : 'timer';
     const position = this.nextPosition(undefined, message.principal, cause);
     position.message = message;
+    position.hasFullLimit = hasFullLimit;
     let bound: BoundOperation | undefined;
     let hasStarted = false;
     try {

@@ -38,6 +38,8 @@ export interface CommandPosition {
   cleanup?: 'begins' | 'continues';
   /** Set if the command runs for a message or a timer. */
   message?: Partial<Message>;
+  /** See `UserCall.hasFullLimit`. */
+  hasFullLimit?: boolean;
 }
 
 /** The machine, timers, tables and position that a command runs with. */

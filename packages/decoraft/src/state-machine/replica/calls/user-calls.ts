@@ -39,6 +39,8 @@ export interface UserCall {
   readonly reader?: { readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined } | undefined;
   /** Whether the call processes the whole state of a single machine, so that it needs higher limits. */
   readonly isLarge?: boolean;
+  /** Whether earlier faults of the method must not shorten the time limit. */
+  readonly hasFullLimit?: boolean | undefined;
 }
 
 /** Describes a run of the access rule of an entity, outside of a command. */
@@ -69,8 +71,18 @@ export interface CallSupervisor {
 
 /** The error of a call that has failed for a fault. It has changed nothing. */
 export class CallFailed extends DecoraftError {
-  constructor(method: string, fault: Fault) {
-    super('ResourceExhausted', describeFault(method, fault), { data: { method, resource: fault.cause } });
+  /** The time that the call had; 0 if it has not run. */
+  readonly limitMs: number;
+  /** Whether the call may only have failed for the faults of other calls, and is safe to try again. */
+  readonly mayBeInnocent: boolean;
+
+  /** @param hasRun False if the verdict on an earlier call of the same culprit includes this call. */
+  constructor(method: string, fault: Fault, hasRun = true) {
+    const { cause, hadShortLimit = false, hasEndedProcess, limitMs } = fault;
+    super('ResourceExhausted', describeFault(method, fault), { data: { method, resource: cause } });
+    this.limitMs = hasRun ? limitMs : 0;
+    const isSafe = cause !== 'crash' && !hasEndedProcess;
+    this.mayBeInnocent = isSafe && (!hasRun || (cause === 'time' && hadShortLimit));
   }
 }
 
@@ -198,11 +210,12 @@ export class UserCalls {
     if (result.kind === 'returned') return result.value;
     if (result.kind === 'threw') throw result.thrown;
     if (result.kind === 'suspended') throw SUSPENDED;
-    if (compareCallPositions(result.verdict.position, position) === 0) {
+    const hasRun = compareCallPositions(result.verdict.position, position) === 0;
+    if (hasRun) {
       this.#failed = [...this.#failed, position];
       this.verdictCount += 1;
     }
-    throw new CallFailed(call.method, result.verdict.report);
+    throw new CallFailed(call.method, result.verdict.report, hasRun);
   }
 
   /** Like {@link runLogged}, for a call that only this node runs, such as a query. It is never suspended. */

@@ -56,12 +56,12 @@ export class Capacity {
    *
    * @param added All messages of that command so far.
    */
-  checkClient(receiver: Address, added: Backlog): Shortage | undefined {
-    const excess = this.#findClientExcess(receiver, added);
+  checkClient(receiver: Address, added: Backlog, sender: string): Shortage | undefined {
+    const excess = this.#findClientExcess(receiver, added, sender);
     return excess && toShortage(excess, receiver, added);
   }
 
-  #findClientExcess(receiver: Address, added: Backlog): Excess | undefined {
+  #findClientExcess(receiver: Address, added: Backlog, sender: string): Excess | undefined {
     const { features, limits, semantics } = this.#core;
     const { messageBytes: maxBytes, messages: maxCount } = limits.current;
     const { mailboxes } = this.#owner.state;
@@ -108,8 +108,11 @@ export class Capacity {
       return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
 
     // One receiver that cannot run must not fill the limits for all other receivers.
-    const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
-    if (!mailbox?.isWaiting || isModest) return undefined;
+    if (mailboxes.waiting.size === 0 || isModest) return undefined;
+    const mailbox = this.#rules.keepsOrder
+      ? mailboxes.findWaiting(receiver, sender)
+      : mailboxes.findMessages(receiver);
+    if (!mailbox?.isWaiting) return undefined;
     const problem = `${mailbox.count} messages already wait for this receiver`;
     if (mailbox.count > this.#rules.waitingFraction * maxCount) return noRoom(problem, 'messages');
     if (weigh(mailbox) > this.#rules.waitingFraction * maxBytes) return noRoom(problem, 'messageBytes');
@@ -219,7 +222,7 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
   readonly features: Pick<Features, 'onIntervention' | 'ownership' | 'pausedMachines' | 'sinks'>;
-  readonly messages: { readonly capacity: Capacity };
+  readonly messages: { readonly capacity: Capacity; readonly state: MessageState };
   readonly quotas: GroupLedger;
   readonly tables: TableStores;
   readonly timers: Timers;
@@ -249,6 +252,8 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
       return !core.features.sinks.some((sink) => sink.isFull(need.queue));
     case 'dead-letter':
       return capacity.getDeadLetterFraction(message) < need.maxFraction;
+    case 'full-limit':
+      return core.messages.state.fullLimitResumesMs === Infinity;
     case 'index':
       return !core.tables.isRewriting(machine, key);
     case 'release':

@@ -79,7 +79,12 @@ export interface Delivery {
    *
    * @param uncommitted The messages that the command has sent so far, including the new one.
    */
-  findShortage(receiver: Address, uncommitted: Backlog, cause: CommandCause): Shortage | undefined;
+  findShortage(
+    receiver: Address,
+    uncommitted: Backlog,
+    cause: CommandCause,
+    sender: Address,
+  ): Shortage | undefined;
   /** Accepts the messages of a command that has succeeded. */
   send(messages: readonly NewMessage[], sender: Address): void;
   /** Retries the messages and timers that wait for this receiver. */

@@ -1,14 +1,14 @@
 /**
  * The order in which letters run: the messages and due timers that a group stores. A mailbox is a queue of letters that must run in order, and a receiver can have
- * four kinds of them:
+ * three kinds of them:
  *
  * - One **shared** mailbox for the messages of all senders.
  * - One for the due **timers** of each user. Timers must not queue after messages, because a message may be waiting
  *   for the receiver's timers to fire.
- * - One for each sender whose message was **set aside**, because that message waits for the turn of its user and
- *   must not delay other senders.
- * - One for each sender and user whose message waits for room in a **quota**. A user can keep its quota full forever, so
- *   that message must not even delay those that the same sender sends for other users.
+ * - One for each sender whose message was **set aside**, because that message waits for something of its own, such as
+ *   the turn of its user, and must not delay other senders. The later messages of that sender follow it there.
+ *
+ * Semantics 6 had a fourth kind, for each sender and user, in which a message waited for a quota while others passed it.
  *
  * A mailbox exists while it has a letter. It is in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
@@ -97,6 +97,8 @@ export class Mailboxes {
   readonly held = new Map<string, WaitQueue<Mailbox>>();
   /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
   readonly byUser = { message: new Ledger(), timer: new Ledger() };
+  /** The size of the arguments of each user's pending messages. */
+  readonly argumentBytesByUser = new Ledger();
   /** The letters in all mailboxes. */
   readonly total: Backlog = { count: 0, bytes: 0 };
   /**
@@ -123,6 +125,12 @@ export class Mailboxes {
   /** Returns the shared mailbox of a receiver. */
   findMessages(receiver: Address): Mailbox | undefined {
     return this.#byName.get(formatAddress(receiver));
+  }
+
+  /** Returns the mailbox whose wait would stop a new message from this sender. */
+  findWaiting(receiver: Address, sender: string): Mailbox | undefined {
+    const own = this.#byName.get(getSenderName(formatAddress(receiver), sender));
+    return [this.findMessages(receiver), own].find((mailbox) => mailbox?.isWaiting);
   }
 
   /** Returns the due timers of a machine or entity that have not run yet. */
@@ -267,6 +275,15 @@ export class Mailboxes {
     return this.add({ ...letter, aside });
   }
 
+  /** Joins the mailboxes that semantics 6 has kept for each user of a sender, in the order of sending. */
+  joinUsers(): void {
+    const all = [...this.ready.toArray(), ...this.listStopped()];
+    if (!all.some(({ first }) => first.aside === 'user')) return;
+    const letters = this.extract(all, ({ aside }) => aside !== undefined);
+    for (const letter of letters.toSorted((left, right) => left.id - right.id))
+      this.add({ ...letter, aside: 'sender' });
+  }
+
   /** Stops a mailbox until the turn of the user that has caused its first letter. Returns that user. */
   hold(mailbox: Mailbox): LoggedPrincipal {
     const { principal } = mailbox.first.message;
@@ -332,6 +349,8 @@ export class Mailboxes {
       this.#timerCountsWithoutUser.set(machine, this.countTimersWithoutUser(machine) + change);
     if (aside) this.#asideCount += change;
     countCall(this.byUser[getKind(message)], message, change);
+    if (timer === undefined && message.principal?.quotas)
+      this.argumentBytesByUser.add(message.principal.id, change * message.args.length);
     const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
     const isExempt = hops > 0 || mayWaitForQuota;
     if (!isExempt && message.principal?.quotas) this.countedByUser.add(message.principal.id, change);
@@ -351,8 +370,10 @@ function getMailboxName({ aside, message }: Omit<Letter, 'id'>): string {
   if (message.timer !== undefined) return JSON.stringify({ address, user: getUser(message.principal) });
   if (aside === 'user')
     return JSON.stringify({ address, sender: message.sender, user: message.principal?.id });
-  return aside ? JSON.stringify({ address, sender: message.sender }) : address;
+  return aside ? getSenderName(address, message.sender) : address;
 }
+
+const getSenderName = (address: string, sender: string): string => JSON.stringify({ address, sender });
 
 function formatAddress({ key = '', machine }: Address): string {
   return `${machine}/${key}`;

@@ -1,5 +1,5 @@
 /**
- * The replicated state of messages, and its form in snapshots. The head of the section has three counters. Each
+ * The replicated state of messages, and its form in snapshots. The head of the section has the counters. Each
  * chunk begins with its {@link CHUNK} kind, and then lists letters, their needs or their errors, after their IDs.
  */
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
@@ -35,6 +35,8 @@ export class MessageState {
   lastChain = 0;
   /** The number of waiting mailboxes that have been checked in vain since the group last changed. */
   checkedCount = 0;
+  /** The log time at which the tries with the full time limit continue; Infinity if they are not paused. */
+  fullLimitResumesMs = Infinity;
   readonly mailboxes = new Mailboxes();
   /** The messages and timers whose command has thrown, by ID. */
   readonly deadLetters = new Map<number, StoppedLetter>();
@@ -50,6 +52,7 @@ export class MessageState {
     state.lastId = reader.u53();
     state.lastChain = reader.u53();
     state.checkedCount = reader.u53();
+    if (reader.remaining > 0) state.fullLimitResumesMs = reader.f64();
     reader.end();
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
@@ -86,8 +89,10 @@ export class MessageState {
       yield* writeChunks(CHUNK.deadLetters, deadLetters, writeLetter);
       yield* writeChunks(CHUNK.needs, stopped, (writer, { need }) => writer.text(JSON.stringify(need)));
     }
+    const head = new ByteWriter().u53(this.lastId).u53(this.lastChain).u53(this.checkedCount);
+    if (this.fullLimitResumesMs < Infinity) head.f64(this.fullLimitResumesMs);
     return {
-      head: new ByteWriter().u53(this.lastId).u53(this.lastChain).u53(this.checkedCount).finish(),
+      head: head.finish(),
       chunks: writeLetters(),
       // Replicas do not compare the errors, whose texts may depend on the version of Node.js.
       texts: writeChunks(CHUNK.errors, [...deadLetters, ...stopped].filter(hasError), writeError),

@@ -26,7 +26,7 @@ export interface Letter {
   readonly aside?: Aside | undefined;
 }
 
-/** The messages that share a mailbox after they were set aside: all of one sender, or only those of one user. */
+/** The messages that share a mailbox after they were set aside: all of one sender, or in semantics 6 only those of one user. */
 export type Aside = 'sender' | 'user';
 
 export const getKind = ({ timer }: Message): MessageRecord['kind'] =>

@@ -10,7 +10,8 @@
  * 1. The command **succeeds**, and the letter is removed. Messages run at the end of the entry that has sent them,
  *    or at later entries if there are many.
  * 2. The command lacks something, such as room in a queue. The letter **waits**, and so do the later letters in
- *    its mailbox, which keeps their order. It runs again when its need is met: see `../shortage.ts`.
+ *    its mailbox, which keeps their order. It runs again when its need is met: see `../shortage.ts`. A full quota
+ *    rarely causes that, because it refuses the sending command first: see `../debts.ts`.
  * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
  *    next turn: see `../group-ledger.ts`. It only delays later messages of the same sender.
  * 4. The command throws, or can never fit. The letter becomes a **dead letter**, which stays until an operator retries or discards
@@ -30,6 +31,7 @@
  * - `capacity.ts`: the limits on sending, and the end of a wait.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  */
+import { getUser } from '../../../base/index.js';
 import type {
   MachineId,
   MessageError,
@@ -39,6 +41,7 @@ import type {
   TimerId,
 } from '../../../protocol/index.js';
 import { encodeStableError, isDeliberate } from '../calls/replies.js';
+import { CallFailed } from '../calls/user-calls.js';
 import { getFirstName } from '../machines/machine-versions.js';
 import type { PausableWork } from '../pausable.js';
 import { type Need, type Shortage, ShortageError } from '../shortage.js';
@@ -65,6 +68,8 @@ import type { Semantics } from '../../semantics/versions.js';
 const NO_ROOM =
   'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`';
 
+const NO_TIME = 'faults of other calls have shortened its time limit; it runs again with the full limit';
+
 const NO_TURN: MessageError = {
   code: 'Overloaded',
   message: 'its user waits for its turn; if that lasts, raise quotas.workMs in startNode',
@@ -84,7 +89,7 @@ export interface MessageStatus {
 
 interface Core extends Resources {
   /** See `CommandRunner.deliver`. */
-  readonly commands: { deliver(message: Message): DeliveryOutcome };
+  readonly commands: { deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome };
 }
 
 /** Keeps the messages and due timers of one group, and runs each of them once. */
@@ -134,8 +139,14 @@ export class Messages implements Delivery {
 
   // Accepting messages and timers
 
-  findShortage(receiver: Address, uncommitted: Backlog, cause: CommandCause): Shortage | undefined {
-    if (cause === 'client') return this.capacity.checkClient(receiver, uncommitted);
+  findShortage(
+    receiver: Address,
+    uncommitted: Backlog,
+    cause: CommandCause,
+    sender: Address,
+  ): Shortage | undefined {
+    if (cause === 'client')
+      return this.capacity.checkClient(receiver, uncommitted, this.#formatAddress(sender));
     // `sessionEnded()` has no limit, because it cannot wait: see `getAllowance`.
     return this.#running && this.capacity.checkAccepted(this.#running, receiver, uncommitted);
   }
@@ -237,8 +248,8 @@ export class Messages implements Delivery {
    * For the present time, it waits until its next tick, which slows down an endless chain.
    */
   get nextDueMs(): number {
-    const { checkedCount, mailboxes } = this.state;
-    if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return Infinity;
+    const { checkedCount, fullLimitResumesMs, mailboxes } = this.state;
+    if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return fullLimitResumesMs;
     return this.#isBehind ? 0 : this.#core.time;
   }
 
@@ -250,6 +261,7 @@ export class Messages implements Delivery {
   /** Retries every waiting mailbox. Must be called after an upgrade, because other code has other needs. */
   wakeAll(): void {
     const { mailboxes } = this.state;
+    if (this.#rules.keepsOrder) mailboxes.joinUsers();
     for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
   }
 
@@ -278,6 +290,10 @@ export class Messages implements Delivery {
   *runPending(limit: number): PausableWork {
     const addedCount = this.#added.index === this.#core.visibleIndex ? this.#added.count : 0;
     this.#isBehind = false;
+    if (this.state.fullLimitResumesMs <= this.#core.time) {
+      this.state.fullLimitResumesMs = Infinity;
+      this.noteChange();
+    }
     if (this.state.mailboxes.waiting.size > 0) yield* this.#runWaiting(limit);
     yield* this.#runReady(Math.min(limit + this.#rules.runsPerAdded * addedCount, this.#rules.maxRuns));
   }
@@ -353,13 +369,13 @@ export class Messages implements Delivery {
     }
     if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#holdFirst(mailbox);
     // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
-    const failure = this.#attempt(message);
+    const failure = this.#attempt(message, mailbox.isWaiting && mailbox.need.kind === 'full-limit');
     if (failure) this.#handleFailure(mailbox, failure);
     else mailboxes.shift(mailbox);
   }
 
   /** Runs the command of a letter, and sends its reply. Returns `undefined` if that has finished the letter. */
-  #attempt(message: Message): DeliveryFailure | undefined {
+  #attempt(message: Message, hasFullLimit = false): DeliveryFailure | undefined {
     const { machines } = this.#core;
     // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
@@ -370,15 +386,22 @@ export class Messages implements Delivery {
       machines.find(message.machine)?.active.isTransactional === false;
     const maxFraction = usesReserve ? this.#rules.reserveWithoutRollback : 1;
     const hasRoom = usedFraction < maxFraction;
-    if (usesReserve && !hasRoom) return waitForDeadLetter(maxFraction);
+    if (usesReserve && !hasRoom) return waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
 
-    const outcome = this.#deliver(message);
+    const outcome = this.#deliver(message, hasFullLimit);
 
     if (outcome.kind === 'succeeded') {
       if (!message.reply?.isDeferred) this.#reply(message, 'value', outcome.result);
       return undefined;
     }
     if (outcome.kind === 'transient') return outcome;
+    if (outcome.kind === 'failed' && outcome.thrown instanceof CallFailed) {
+      const { limitMs, mayBeInnocent } = outcome.thrown;
+      // Thousands of letters may have the same bug. The pause leaves most of the time to clients.
+      if (hasFullLimit)
+        this.state.fullLimitResumesMs = this.#core.time + this.#rules.fullLimitPauseFactor * limitMs;
+      if (mayBeInnocent && this.#deservesFullLimit(message)) return waitFor({ kind: 'full-limit' }, NO_TIME);
+    }
     const fitsLater = outcome.kind === 'no-room' && !outcome.shortage.isTooLarge;
     if (fitsLater && !risksDeadlock(message, outcome.shortage.need)) return outcome;
     const awaitsQuotas =
@@ -391,14 +414,28 @@ export class Messages implements Delivery {
       else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
-    return hasRoom || fitsLater ? outcome : waitForDeadLetter(maxFraction);
+    return hasRoom || fitsLater ? outcome : waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
   }
 
-  #deliver(message: Message): DeliveryOutcome {
+  /** A letter may be honest, unless the same command has failed for the same user and entity before. */
+  #deservesFullLimit({ key, machine, operation, principal }: Message): boolean {
+    const { deadLetters, mailboxes } = this.state;
+    if (mailboxes.waiting.size >= this.#rules.maxWaitingForFullLimit) return false;
+    const user = getUser(principal);
+    if (user === undefined && key === undefined) return true;
+    const isAlike = ({ message }: Letter): boolean =>
+      message.machine === machine &&
+      message.operation === operation &&
+      message.key === key &&
+      getUser(message.principal) === user;
+    return ![...deadLetters.values()].some(isAlike);
+  }
+
+  #deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome {
     const { commands, quotas } = this.#core;
     this.#running = message;
     try {
-      return quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message));
+      return quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message, hasFullLimit));
     } finally {
       this.#running = undefined;
     }
@@ -447,11 +484,14 @@ export class Messages implements Delivery {
     const { mailboxes } = this.state;
     const letter = mailbox.first;
     if (!mailbox.isWaiting) this.#report('waits', letter, reason);
-    const hasOtherUsers = letter.message.timer === undefined && letter.aside !== 'user';
     const isOfUser =
       need.kind === 'quota' ||
       (need.kind === 'dead-letter' && letter.message.principal?.quotas !== undefined);
-    const own = isOfUser && hasOtherUsers ? mailboxes.setAside(mailbox, 'user') : mailbox;
+    // The messages of other senders would not have these needs, and continue.
+    const isOwnNeed = isOfUser || need.kind === 'full-limit';
+    const aside = this.#rules.keepsOrder ? 'sender' : 'user';
+    const mustMove = isOwnNeed && letter.message.timer === undefined && letter.aside !== aside;
+    const own = mustMove ? mailboxes.setAside(mailbox, aside) : mailbox;
     own.reason = reason;
     mailboxes.wait(own, need);
   }
@@ -584,14 +624,13 @@ export class Messages implements Delivery {
   }
 }
 
-/** Returns the failure of a letter for which the dead letters have no room. */
-function waitForDeadLetter(maxFraction: number): DeliveryFailure {
-  const shortage: Shortage = {
-    need: { kind: 'dead-letter', maxFraction },
-    isTooLarge: false,
-    message: NO_ROOM,
+/** Returns the failure that makes a letter wait. */
+function waitFor(need: Need, message: string): DeliveryFailure {
+  return {
+    kind: 'no-room',
+    error: { code: 'Overloaded', message },
+    shortage: { need, isTooLarge: false, message },
   };
-  return { kind: 'no-room', error: { code: 'Overloaded', message: NO_ROOM }, shortage };
 }
 
 /**

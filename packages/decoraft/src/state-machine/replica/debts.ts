@@ -1,0 +1,49 @@
+/**
+ * # Debts
+ *
+ * A message that waits for its user's quota also stops the later messages from its sender to its receiver, whoever
+ * has caused them. So accepted messages may take a user above its quotas, into *debt*, and the group refuses the
+ * commands that would send more. With a quota of 10 MB:
+ *
+ * | Above | This stops                                                                                      |
+ * | ----- | ----------------------------------------------------------------------------------------------- |
+ * | 10 MB | The user's commands that add data, or send a message with data.                                 |
+ * | 15 MB | Its commands that send a short message. Until then, such a message can delete data elsewhere.   |
+ * | 20 MB | Its timers that add data, and its messages that add far more than they carry.                   |
+ * | 25 MB | Its timers that send, and its commands whose receivers declare that they add nothing.           |
+ * | 30 MB | Its light messages. All that could send one has stopped before, so they do not wait in practice. |
+ */
+import type { Semantics } from '../semantics/versions.js';
+import { type Message, weighCall } from './messages/delivery.js';
+import type { QuotaNeed } from './shortage.js';
+
+/** The holdings that a message can add to, and that its sender does not check by sending it. */
+export const DEBT_HOLDINGS = ['entities', 'storedBytes', 'machineBytes', 'timers'] as const;
+
+export type DebtHolding = (typeof DEBT_HOLDINGS)[number];
+
+/** A message that the running command is about to send. */
+export interface Sending {
+  readonly argumentBytes: number;
+  /** The weight of all messages of the command so far, including this one. */
+  readonly totalWeight: number;
+  /** `undefined` unless the receiver lists its `commandsThatAddData`. */
+  readonly addsData: boolean | undefined;
+}
+
+/** Whether a message adds about as much as it carries, so that the quota `messages` limits the debt that it causes. */
+export function isLight(
+  message: Message,
+  { added, holding }: Pick<QuotaNeed, 'added' | 'holding'>,
+  { light }: Semantics['quotas'],
+): boolean {
+  // A message with a reply is the step of a run. No check of the debt precedes it, and its wait stops only that run.
+  if (message.timer !== undefined || message.reply || message.hops >= light.hops) return false;
+  const addedPerKib = added / weighCall(message);
+  if (isSize(holding)) return addedPerKib <= light.bytes;
+  return addedPerKib <= (holding === 'messages' ? light.messages : light.others);
+}
+
+export function isSize(holding: QuotaNeed['holding']): boolean {
+  return holding === 'storedBytes' || holding === 'machineBytes';
+}
