@@ -34,6 +34,8 @@ export class Hold {
     this.promise = new Promise((resolve) => (this.#resolve = resolve));
     this.#schedule(MAX_WAIT_MS, () => this.#timeOut());
     this.#unsubscribe = live.subscribe(({ status }) => {
+      // The user or the cluster has changed. The components need a new promise to suspend again.
+      if (status === 'loading') return this.#end();
       if (!this.hasResult && !this.#isEnding) this.#endUnlessUsed();
       this.hasResult = true;
       // A server has no commits, and an error must not outlast the reset of its boundary.
@@ -70,6 +72,7 @@ export class Hold {
   }
 
   #end(): void {
+    clearTimeout(this.#timer);
     holds.delete(this.#live);
     this.#unsubscribe();
     this.#resolve();

@@ -24,6 +24,7 @@ import {
   useState,
   useSyncExternalStore,
 } from 'react';
+import { onClusterEvent, onReset } from './cluster-events.js';
 import { Hold, isServer } from './hold.js';
 import { type ListPage, LiveList, type LiveListState, LOADING_LIST } from './live-list.js';
 import { joinEvent } from './shared-event.js';
@@ -116,7 +117,7 @@ export interface CommandState<Args extends readonly unknown[], Result> {
   readonly run: Method<Args, Result>;
   /** Whether any run has not settled yet. */
   readonly isPending: boolean;
-  /** The last failure, until the next run. */
+  /** The last failure, until the next run, or until the user or the cluster changes. */
   readonly error: DecoraftError | undefined;
 }
 
@@ -128,6 +129,8 @@ export function useCommand<Args extends readonly unknown[], Result>(
   const [pending, setPending] = useState(0);
   const [error, setError] = useState<DecoraftError>();
   const latest = useLatest({ command, options });
+  // The error may quote the data of the former user.
+  useEffect(() => onReset(command, () => setError(undefined)), [command]);
   const run = useCallback(
     (...args: Args) => {
       const result = latest.current.command(...args);
@@ -146,8 +149,8 @@ export function useCommand<Args extends readonly unknown[], Result>(
 
 /**
  * Calls a listener with each event while the component is mounted: `useEvent(boards.onMoved, id, listener)`.
- * A new listener keeps the subscription, and components share equal ones. After an expired session or a
- * temporary error, it subscribes again; events in between are lost.
+ * A new listener keeps the subscription, and components share equal ones. After an expired session, a
+ * temporary error, or a change of the user or the cluster, it subscribes again; events in between are lost.
  *
  * @returns The error that has prevented or ended the subscription, until it has succeeded.
  */
@@ -172,22 +175,15 @@ export function useEvent<Args extends readonly unknown[]>(
 
 /** Returns the status of a connection, and renders again when it changes. `connected` on a server. */
 export function useConnection(cluster: Cluster): ConnectionStatus {
-  const subscribe = useCallback((onChange: () => void) => onStatusChanged(cluster, onChange), [cluster]);
+  const subscribe = useCallback(
+    (onChange: () => void) => onClusterEvent(cluster, 'statusChanged', onChange),
+    [cluster],
+  );
   return useSyncExternalStore(
     subscribe,
     () => cluster.status,
     () => 'connected',
   );
-}
-
-const statusListeners = new WeakMap<Cluster, Set<() => void>>();
-
-/** Adds only one listener to the cluster, which removes listeners in linear time. */
-function onStatusChanged(cluster: Cluster, listener: () => void): () => void {
-  const listeners = statusListeners.get(cluster) ?? new Set();
-  if (!statusListeners.has(cluster)) cluster.on('statusChanged', () => listeners.forEach((each) => each()));
-  statusListeners.set(cluster, listeners.add(listener));
-  return () => void listeners.delete(listener);
 }
 
 /** Holds the value of the last committed render. */

@@ -93,7 +93,11 @@ export class LiveList<Item> {
     this.#publish();
   }
 
-  readonly getSnapshot = (): LiveListState<Item> => this.#state;
+  readonly getSnapshot = (): LiveListState<Item> => {
+    // A list without subscribers is not notified of a reset.
+    if (this.#listeners.size === 0 && this.#wasReset()) this.#update();
+    return this.#state;
+  };
 
   readonly subscribe = (listener: () => void): (() => void) => {
     this.#listeners.add(listener);
@@ -116,6 +120,7 @@ export class LiveList<Item> {
     if (this.#isUpdating) return;
     this.#isUpdating = true;
     try {
+      if (this.#wasReset()) this.#startOver();
       // A new page can be live at once, if another component shows it too.
       do this.#syncSubscriptions();
       while (this.#moveBorder());
@@ -128,6 +133,18 @@ export class LiveList<Item> {
       this.#isUpdating = false;
     }
     this.#publish();
+  }
+
+  /** Whether a page has lost its value, because the user or the cluster has changed. */
+  #wasReset(): boolean {
+    return this.#shown.some(({ complete, query }) => complete && query.getSnapshot().status === 'loading');
+  }
+
+  /** Also drops the borders: a cursor contains the key of a row. */
+  #startOver(): void {
+    this.#wanted = [this.#createLastPage(this.#request.after)];
+    this.#shown = this.#wanted;
+    this.#more = 'idle';
   }
 
   #syncSubscriptions(): void {

@@ -1,4 +1,5 @@
 import { DecoraftError, type Unsubscribe } from 'decoraft/client';
+import { onReset } from './cluster-events.js';
 
 const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 10_000;
@@ -29,7 +30,8 @@ export function joinEvent(
   const byKey = shared.get(event) ?? new Map<string, SharedEvent>();
   const forget = (): void => void (byKey.get(key) === own && byKey.delete(key));
   const own: SharedEvent =
-    byKey.get(key) ?? new SharedEvent((listener) => event(...([...parameters, listener] as never[])), forget);
+    byKey.get(key) ??
+    new SharedEvent(event, (listener) => event(...([...parameters, listener] as never[])), forget);
   shared.set(event, byKey.set(key, own));
   return own.add(member);
 }
@@ -46,10 +48,15 @@ class SharedEvent {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #retryMs = MIN_RETRY_MS;
   #isStopped = false;
+  /** Whether the last attempt has failed, and no other is running. */
+  #hasFailed = false;
+  readonly #removeResetListener: () => void;
 
-  constructor(subscribe: Subscribe, forget: () => void) {
+  constructor(event: EventMethod, subscribe: Subscribe, forget: () => void) {
     this.#subscribe = subscribe;
     this.#forget = forget;
+    // The next user may have the permission that the former one lacked.
+    this.#removeResetListener = onReset(event, () => this.#hasFailed && this.#start());
     this.#start();
   }
 
@@ -64,8 +71,11 @@ class SharedEvent {
   }
 
   #start(): void {
+    clearTimeout(this.#timer);
+    this.#hasFailed = false;
     this.#follow().catch((thrown: unknown) => {
       const error = DecoraftError.from(thrown);
+      this.#hasFailed = true;
       this.#setError(error);
       const isTemporary = ['try later', 'may have happened'].includes(error.nextStep) || isExpiry(error);
       if (this.#isStopped || !isTemporary) return this.#forget();
@@ -97,12 +107,14 @@ class SharedEvent {
 
   #stop(): void {
     this.#isStopped = true;
+    this.#removeResetListener();
     this.#forget();
     clearTimeout(this.#timer);
     this.#unsubscribe?.().catch(() => undefined);
   }
 }
 
-function isExpiry({ code }: DecoraftError): boolean {
-  return code === 'SessionExpired';
+/** Whether the session has ended, by its timeout or by a reset of the connection. */
+function isExpiry({ code, data }: DecoraftError): boolean {
+  return code === 'SessionExpired' || Object(data).reset !== undefined;
 }

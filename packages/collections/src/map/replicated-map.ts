@@ -1,5 +1,5 @@
 import type { CallOptions, Cluster, Subscription, SubscriptionStatus, Unsubscribe } from 'decoraft/client';
-import { checkFilter, checkOptionNames } from '../support/calls.js';
+import { checkFilter, checkOptionNames, getResetReason } from '../support/calls.js';
 import type { PageOptions } from '../support/checks.js';
 import type { Data } from '../support/data.js';
 import { withoutSignal } from '../support/holding.js';
@@ -36,7 +36,12 @@ class PrefixWatch {
   ) {
     this.#watcher = watcher;
     this.started = subscribed.then(watcher.watch);
-    const check = ({ kind }: SubscriptionStatus): void => void (kind === 'ended' && this.end());
+    const check = (status: SubscriptionStatus): void => {
+      if (status.kind !== 'ended') return;
+      // The watch has ended with its session. The next user or cluster may use its ID for another watch.
+      if (getResetReason(status.reason)) this.#ended ??= this.started.catch(() => undefined);
+      void this.end();
+    };
     events.onStatusChanged(check);
     check(events.status);
   }

@@ -1,5 +1,5 @@
 import { type Cluster, DecoraftError } from 'decoraft/client';
-import { callInSession, checkPositive, MAX_TIMER_MS, sleep } from '../support/calls.js';
+import { callInSession, checkPositive, MAX_TIMER_MS, pauseForRetry, sleep } from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import { addSignal } from '../support/lazy-signal.js';
 import { isRetryableOrUnknown } from '../support/waiting.js';
@@ -116,7 +116,8 @@ export class SingleFlight {
         );
       } catch (thrown) {
         if (!isRetryableOrUnknown(thrown) || performance.now() > endMs) throw thrown;
-        await sleep(MAX_POLL_MS);
+        const resets = await pauseForRetry(this.cluster, MAX_POLL_MS, thrown);
+        if (resets.length > 0) throw thrown;
       }
     }
   }

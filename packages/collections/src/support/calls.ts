@@ -11,6 +11,31 @@ export function hasCode(thrown: unknown, code: ErrorCode): boolean {
   return thrown instanceof DecoraftError && thrown.code === code;
 }
 
+/** Returns the reason of the connection's event `reset`, if that has caused the error. */
+export function getResetReason(thrown: unknown): string | undefined {
+  return thrown instanceof DecoraftError ? Object(thrown.data).reset : undefined;
+}
+
+/**
+ * Waits before a call is repeated.
+ *
+ * @param thrown The error of the last attempt.
+ * @returns The reasons of the resets since that attempt. After a reset, the call would run as another user or in
+ *   another cluster.
+ */
+export async function pauseForRetry(
+  cluster: Cluster,
+  durationMs: number,
+  thrown: unknown,
+): Promise<string[]> {
+  const reasons = [getResetReason(thrown)];
+  const record = ({ reason }: { readonly reason: string }): void => void reasons.push(reason);
+  cluster.on('reset', record);
+  await sleep(durationMs);
+  cluster.off('reset', record);
+  return reasons.filter((reason) => reason !== undefined);
+}
+
 /**
  * Unwraps an error thrown by the machine from `CommandRejected`, and restores its code. Returns other errors
  * unchanged.

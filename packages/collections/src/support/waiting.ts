@@ -1,5 +1,12 @@
 import { type CallOptions, type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
-import { checkOptionNames, hasCode, MAX_TIMER_MS, sleep, unwrapRejection } from './calls.js';
+import {
+  checkOptionNames,
+  getResetReason,
+  hasCode,
+  MAX_TIMER_MS,
+  pauseForRetry,
+  unwrapRejection,
+} from './calls.js';
 import { copyWith } from './copy-with.js';
 
 /** How long to wait for a resource that others hold. */
@@ -121,7 +128,8 @@ async function requestOnce<Notice extends WaiterNotice, Response extends { reado
   } catch (thrown) {
     stop();
     const hasEnded = (): boolean => session.reason !== undefined;
-    if (!hasEnded()) retryInBackground(cluster, () => withdraw(session, requestId), hasEnded);
+    if (!hasEnded() && !getResetReason(thrown))
+      retryInBackground(cluster, () => withdraw(session, requestId), hasEnded);
     throw thrown;
   } finally {
     if (!onLaterNotice) stop();
@@ -314,7 +322,7 @@ export class WaiterSessions<Notice extends WaiterNotice> {
    * its locks, and grant further ones that no caller receives.
    */
   #unregister({ id }: WaiterSession<Notice>, reason: unknown): void {
-    if (!hasCode(reason, 'SessionExpired'))
+    if (!hasCode(reason, 'SessionExpired') && !getResetReason(reason))
       retryInBackground(this.cluster, () => this.#service.unregister(id));
   }
 }
@@ -372,6 +380,8 @@ interface RetryPolicy {
   readonly shouldRetry?: (thrown: unknown) => boolean;
   /** Checked before each retry: whether the caller has stopped waiting. */
   readonly hasEnded?: () => boolean;
+  /** Whether to retry after a reset that keeps the user. By default, every reset ends the retries. */
+  readonly outlastsResets?: boolean;
 }
 
 const MIN_BACKOFF_MS = 50;
@@ -380,20 +390,21 @@ const MAX_BACKOFF_MS = 2_000;
 /**
  * Retries until the call succeeds, without a time limit of its own.
  *
- * @throws The last error if it is permanent, the client is closed or `hasEnded` returns true.
+ * @throws The last error if it is permanent, the client is closed or reset, or `hasEnded` returns true.
  */
 export async function retryUntilAnswered<Result>(
   cluster: Cluster,
   call: () => Promise<Result>,
-  { hasEnded = () => false, shouldRetry = isRetryable }: RetryPolicy = {},
+  { hasEnded = () => false, outlastsResets = false, shouldRetry = isRetryable }: RetryPolicy = {},
 ): Promise<Result> {
   for (let backoffMs = MIN_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     try {
       return await call();
     } catch (thrown) {
       const isFinal = (): boolean => !shouldRetry(thrown) || cluster.status === 'closed' || hasEnded();
-      if (!isFinal()) await sleep(backoffMs);
-      if (isFinal()) throw unwrapRejection(thrown);
+      const resets = isFinal() ? [] : await pauseForRetry(cluster, backoffMs, thrown);
+      const isInterrupted = outlastsResets ? resets.includes('userChanged') : resets.length > 0;
+      if (isInterrupted || isFinal()) throw unwrapRejection(thrown);
     }
   }
 }

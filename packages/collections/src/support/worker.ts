@@ -1,5 +1,5 @@
 import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
-import { describeFailedCall, hasCode, MAX_TIMER_MS, warn } from './calls.js';
+import { describeFailedCall, getResetReason, hasCode, MAX_TIMER_MS, warn } from './calls.js';
 import { isRetryableOrUnknown, retryUntilAnswered } from './waiting.js';
 
 /** Twelve hours, the longest visibility timeout of Amazon SQS. */
@@ -70,7 +70,7 @@ export class WorkerCalls {
   /**
    * Retries an idempotent call until it succeeds, in a new session if the session has expired.
    *
-   * @throws The error of the call if it is not temporary, or the client is closed.
+   * @throws The error of the call if it is not temporary, the client is closed, or its user has changed.
    */
   async retry<Result>(call: () => Promise<Result>, isTemporary = isRetryableOrUnknown): Promise<Result> {
     let isExpired = false;
@@ -81,11 +81,13 @@ export class WorkerCalls {
     const shouldRetry = (thrown: unknown): boolean => {
       isExpired = hasCode(thrown, 'SessionExpired');
       if (isExpired) return true;
-      if (['closed', 'draining'].includes(this.#cluster.status) || !isTemporary(thrown)) return false;
+      if (['closed', 'draining'].includes(this.#cluster.status)) return false;
+      // A worker is logged out while the server that issues its tokens is down.
+      if (!isTemporary(thrown) && getResetReason(thrown) !== 'loggedOut') return false;
       this.#report(describeFailedCall(thrown));
       return true;
     };
-    const result = await retryUntilAnswered(this.#cluster, attempt, { shouldRetry });
+    const result = await retryUntilAnswered(this.#cluster, attempt, { shouldRetry, outlastsResets: true });
     this.#problem = undefined;
     return result;
   }

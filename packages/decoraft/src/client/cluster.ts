@@ -8,6 +8,7 @@ import {
   EventEmitter,
   type Logger,
   noopLogger,
+  onAbort,
   type PendingWait,
   PendingWaits,
   type Random,
@@ -22,16 +23,15 @@ import {
   checkGroupName,
   type Consistency,
   DEFAULT_GROUP,
-  GROUP_METHOD,
   type GroupInfo,
   type GroupMember,
   groupServiceName,
   type MemberRole,
 } from '../protocol/index.js';
-import { type ChannelPool, decodeValue, methodId, serviceId } from '../rpc/index.js';
+import { type ChannelPool, serviceId } from '../rpc/index.js';
 import type { InFlightLimits } from './commands/in-flight-window.js';
 import type { OnSessionExpired, SessionExpired } from './commands/session.js';
-import { CallTracker, settleWith } from './connection/call-tracker.js';
+import { CallTracker, type PendingCall, settleWith } from './connection/call-tracker.js';
 import {
   ConnectionMonitor,
   type ConnectionStatus,
@@ -46,17 +46,21 @@ import {
   type Interceptor,
 } from './connection/interceptors.js';
 import { LastSeenIndex } from './connection/last-seen-index.js';
+import type { Login } from './connection/login.js';
 import { MemberRefresher, NodeRouter } from './connection/nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './connection/options.js';
+import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
+import { Epoch, type EpochOptions } from './epoch.js';
 import {
-  type ClientSubscription,
+  ClientSubscription,
   createUnsubscribe,
   endOnAbort,
   type Subscription,
   type Unsubscribe,
 } from './events/subscription.js';
-import { GroupClient } from './group-client.js';
+import type { GroupClient } from './group-client.js';
+import { LiveCache } from './reads/live-cache.js';
 import type { LiveQuery } from './reads/live-query.js';
 import {
   type RemoteService,
@@ -72,10 +76,12 @@ export interface ClusterEvents {
   /** See `ConnectionStatus`. */
   statusChanged: (change: StatusChange) => void;
   /**
-   * The cluster has expired this client's session because the client was disconnected for too long. See
-   * `onSessionExpired` of `connect`.
+   * The cluster has expired this client's session because the client was disconnected for too long, or a
+   * `reset` has ended the session. See `onSessionExpired` of `connect`.
    */
   sessionExpired: (event: SessionExpired) => void;
+  /** The user or the cluster has changed. Drop the results that you have kept. */
+  reset: (reset: Reset) => void;
   /** The leader has changed. `previous` is the last known leader's address, if any. */
   leaderChanged: (change: { readonly address: string; readonly previous: string | undefined }) => void;
 }
@@ -117,14 +123,22 @@ export interface ClusterInfo {
   readonly waiting: readonly PendingWait[];
 }
 
-const INFO = methodId(GROUP_METHOD.info);
 /** How long `close` waits for the cluster to close the session. */
 const CLOSE_TIMEOUT_MS = 2_000;
 const REPORT_WAITS_MS = 1_000;
 
+/** Starts a call in the epoch to which it belongs. */
+type StartCall = (request: ClientRequest, resolvers: Resolvers, epoch: Epoch) => void;
+
 export interface ClusterParts {
   readonly addresses: readonly string[];
   readonly pool: ChannelPool;
+  /**
+   * Opens the channels of `pool`, if the client has a token.
+   *
+   * @internal
+   */
+  readonly login?: Login | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -161,19 +175,22 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly workers: Workers;
   /** @internal */
   readonly ports: RetryPorts;
-  /** @internal */
-  readonly root: GroupClient;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
   readonly #keepsStandbys: boolean;
-  readonly #lastSeen: LastSeenIndex;
+  readonly #login: Login | undefined;
+  readonly #epochOptions: Omit<EpochOptions, 'seen'>;
+  #epoch: Epoch;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
   readonly #calls: CallTracker;
   readonly #waits: PendingWaits;
   readonly #monitor: ConnectionMonitor;
   readonly #closing = new AbortController();
+  readonly #live = new LiveCache(this.#closing.signal);
+  /** The session that the last reset has ended. */
+  #endedSession: SessionExpired | undefined;
   #waitsTimer: Timer | undefined;
   #draining: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
@@ -206,18 +223,19 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       run: (request, start) => this.#run(request, start),
       closed: this.#closing.signal,
     });
-    this.#lastSeen = new LastSeenIndex(service, readToken);
-    const seen = this.#lastSeen;
-    this.root = new GroupClient({
+    this.#epochOptions = {
       ...parts,
       logger,
       nodes: this.#nodes,
       service,
       ports,
-      seen,
       contracts,
-    });
-    this.root.commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
+      onExpired: (event) => emitSafely(() => this.emit('sessionExpired', event)),
+      onNewCluster: (cluster) => this.#switchCluster(cluster),
+    };
+    this.#epoch = new Epoch({ ...this.#epochOptions, seen: new LastSeenIndex(service, readToken) });
+    this.#login = parts.login;
+    if (parts.login) this.#followLogin(parts.login);
     const refresh = async (): Promise<void> => {
       if (this.#nodes.isConnected) await this.#info(undefined, {});
     };
@@ -227,10 +245,16 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       pool,
       nodes: this.#nodes,
       closed: this.#closing.signal,
-      onChange: (change) => emitSafely(() => this.emit('statusChanged', change)),
+      login: parts.login,
+      onChange: (change) => this.#handleStatusChange(change),
     });
     this.#waits.watch(() => this.#pendingWaits());
     this.#reportWaits(clock);
+  }
+
+  /** @internal */
+  get root(): GroupClient {
+    return this.#epoch.root;
   }
 
   /**
@@ -282,7 +306,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * so far. Tokens never expire and contain no secrets.
    */
   readToken(): string {
-    return this.#lastSeen.token();
+    return this.#epoch.seen.token();
   }
 
   /**
@@ -294,7 +318,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   they if the token refers to entries that the cluster never had or has lost in a restore.
    */
   observeToken(token: string): void {
-    this.#lastSeen.observe(token);
+    this.#epoch.seen.observe(token);
   }
 
   /**
@@ -348,10 +372,14 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** Returns the live twin of a query. Generated clients call this with types. */
   live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
     checkCallOptions(options);
-    return this.root.live.get(call, options, (own, given, start) =>
-      this.#run(createRequest('live', own, given), (request, resolvers) =>
-        resolvers.resolve(start(withArguments(own, request), request.options)),
-      ),
+    const { seen } = this.#epoch;
+    return this.#live.get(call, options, (own, start) =>
+      this.#run(createRequest('live', own, options), (request, resolvers, epoch) => {
+        // A query that starts again in another cluster cannot wait for an index of the former one.
+        const { readToken: _readToken, ...withoutToken } = request.options;
+        const given = epoch.seen === seen ? request.options : withoutToken;
+        resolvers.resolve(start((sink) => epoch.root.watch(sink, withArguments(own, request), given)));
+      }),
     );
   }
 
@@ -379,6 +407,28 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     await subscription.ready;
     subscription.deliverTo(listener).catch(() => undefined);
     return createUnsubscribe(subscription);
+  }
+
+  /**
+   * Calls the `token` function of `connect` now. Call this as soon as the user has logged in or out. If the
+   * function throws or has no token, the status becomes `unauthenticated`. That and another user cause a `reset`
+   * of the connections to all groups, while a new token of the same user disturbs nothing.
+   *
+   * Calls that are made meanwhile wait, and then run as the new user. They reject with `Cancelled` if this
+   * method is called again before that.
+   *
+   * @returns Resolves when a node has accepted the token, or the status is `unauthenticated`.
+   * @throws DecoraftError `Unavailable` if no node responds within 10 s; the client keeps trying.
+   *   `InvalidArgument` for a connection without a `token`, `Cancelled` for a closed one.
+   */
+  async refreshToken(): Promise<void> {
+    if (this.#closed) throw new DecoraftError('Cancelled', 'the connection to the cluster is closed');
+    if (!this.#login)
+      throw new DecoraftError(
+        'InvalidArgument',
+        'refreshToken: this connection has no token; pass `token` to connect',
+      );
+    await this.#login.refresh();
   }
 
   /**
@@ -459,6 +509,43 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#monitor.become('closed');
   }
 
+  #handleStatusChange(change: StatusChange): void {
+    if (change.status === 'connected') void this.#epoch.verifyCluster();
+    emitSafely(() => this.emit('statusChanged', change));
+  }
+
+  #followLogin(login: Login): void {
+    const replace = (reset: Reset): void => this.#replaceEpoch(reset, this.#epoch.seen);
+    const announce = (reset: Reset): void => this.#announce(reset);
+    login.on('resetting', replace).on('reset', announce);
+    // The login outlives the connections to further groups.
+    onAbort(this.#closing.signal, () => login.off('resetting', replace).off('reset', announce));
+  }
+
+  #switchCluster(cluster: number): void {
+    const reset = createReset('clusterChanged');
+    const seen = new LastSeenIndex(this.#epochOptions.service);
+    seen.note({ cluster, index: 0 });
+    this.#replaceEpoch(reset, seen);
+    this.#announce(reset);
+  }
+
+  #replaceEpoch(reset: Reset, seen: LastSeenIndex): void {
+    this.#live.invalidate();
+    this.#endedSession = this.#epoch.end(reset);
+    this.#calls.interrupt(reset.error);
+    this.#epoch = new Epoch({ ...this.#epochOptions, seen, isExpired: this.root.commands.isExpired });
+  }
+
+  /** Notifies the application of a reset. Calls that its listeners make belong to the new epoch. */
+  #announce(reset: Reset): void {
+    const session = this.#endedSession;
+    this.#live.restart();
+    this.#monitor.update(reset.error);
+    if (session) this.#epochOptions.onExpired(session);
+    emitSafely(() => this.emit('reset', reset));
+  }
+
   #reportWaits(clock: Clock): void {
     this.#waitsTimer = clock.after(REPORT_WAITS_MS, () => {
       this.#waits.report();
@@ -478,9 +565,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   async #info(address: string | undefined, options: CallOptions): Promise<ClusterInfo> {
-    const bytes = await this.root.queries.callNode(address, INFO, 'info', options);
-    const info = decodeValue(bytes) as GroupInfo;
-    this.#lastSeen.note({ cluster: info.cluster, index: 0 });
+    const epoch = this.#epoch;
+    const info = await epoch.fetchInfo(address, options);
+    if (epoch.seen.checkCluster(info)) await epoch.verifyCluster();
+    this.#epoch.seen.note({ cluster: info.cluster, index: 0 });
     const members = info.members.map((member) => member.address);
     for (const { nodes } of this.root.all) nodes.noteMembers(members);
     if (this.#keepsStandbys) this.#nodes.connectStandbys(members);
@@ -491,35 +579,61 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     // The signal must end the subscription, not only its registration: the group may already have registered
     // it.
     const { signal, ...others } = options;
-    const subscription = this.root.events.subscribe(async (register) => {
+    const subscription = new ClientSubscription(this.root.events);
+    const register = async (): Promise<unknown> => {
       checkCallOptions(options);
-      return this.#run(createRequest('subscription', call, others), (request, resolvers) =>
-        settleWith(resolvers, rejectOnAbort(register(withArguments(call, request), request.options), signal)),
-      );
-    });
+      return this.#run(createRequest('subscription', call, others), (request, resolvers) => {
+        const sent = withArguments(call, request);
+        const registering = this.root.find(sent).events.register(subscription, sent, request.options);
+        settleWith(resolvers, rejectOnAbort(registering, signal));
+      });
+    };
+    register().catch((thrown: unknown) => subscription.end(DecoraftError.from(thrown)));
     if (isSignal(signal)) endOnAbort(signal, subscription);
     return subscription;
   }
 
-  /** Runs a user's call through all interceptors. */
-  #run(
-    request: ClientRequest,
-    start: (request: ClientRequest, resolvers: Resolvers) => void,
-  ): Promise<unknown> {
+  /** Runs a user's call. */
+  #run(request: ClientRequest, start: StartCall): Promise<unknown> {
     const { kind, method, options, target } = request;
     // Service methods may run for any length of time: not listed in `waiting`.
     const what = kind === 'service' || kind === 'stream' ? '' : `${target}.${method}`;
-    if (this.#interceptors.length === 0)
-      return this.#calls.run(options, (resolvers) => start(request, resolvers), what);
-    const handle: ClientHandler = (changed) => {
-      if (changed.options !== options) checkCallOptions(changed.options);
-      return new Promise((resolve, reject) => start(changed, { resolve, reject }));
+    const begin = (call: PendingCall): void => {
+      // A live query need not wait, because a reset starts it again.
+      const held = kind === 'live' ? undefined : this.#login?.heldCalls;
+      if (held) this.#calls.hold(call, options, held, () => this.#intercept(request, call, start));
+      else this.#intercept(request, call, start);
     };
-    return this.#guarded(options, async () => applyInterceptors(this.#interceptors, handle)(request), what);
+    return this.#calls.run(options, begin, what, kind);
   }
 
-  #guarded<Result>(options: CallOptions, work: () => Promise<Result>, what?: string): Promise<Result> {
-    return this.#calls.run(options, (resolvers) => settleWith(resolvers, work()), what) as Promise<Result>;
+  /** Passes a call through all interceptors, which may delay or repeat it, but not beyond the current epoch. */
+  #intercept(request: ClientRequest, resolvers: Resolvers, start: StartCall): void {
+    const epoch = this.#epoch;
+    if (this.#interceptors.length === 0) {
+      this.#assertUsable(epoch);
+      return start(request, resolvers, epoch);
+    }
+    const handle: ClientHandler = (changed) => {
+      if (changed.options !== request.options) checkCallOptions(changed.options);
+      return new Promise((resolve, reject) => {
+        this.#assertUsable(epoch);
+        start(changed, { resolve, reject }, epoch);
+      });
+    };
+    settleWith(resolvers, Promise.resolve(applyInterceptors(this.#interceptors, handle)(request)));
+  }
+
+  #assertUsable(epoch: Epoch): void {
+    const refusal = epoch.error ?? this.#login?.refusal;
+    if (refusal) throw refusal;
+  }
+
+  #guarded<Result>(options: CallOptions, work: () => Promise<Result>): Promise<Result> {
+    return this.#calls.run(options, (resolvers) => {
+      this.#assertUsable(this.#epoch);
+      settleWith(resolvers, work());
+    }) as Promise<Result>;
   }
 }
 

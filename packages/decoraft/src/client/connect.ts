@@ -26,6 +26,7 @@ import { Cluster } from './cluster.js';
 import { DEFAULT_WINDOW, type PendingLimits, WINDOW } from './commands/in-flight-window.js';
 import type { OnSessionExpired } from './commands/session.js';
 import type { Interceptor } from './connection/interceptors.js';
+import { Login } from './connection/login.js';
 import { selectError } from './connection/nodes.js';
 import { checkMetadata, isSignal, type Metadata } from './connection/options.js';
 
@@ -122,10 +123,11 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
  * Connects to a cluster.
  *
  * @param addresses `host:port`, `host:port#<pin>` or URLs of some nodes. One is enough; with several,
- *   connecting works while any of them is up.
+ *   connecting works while any of them is up. If all are the URLs of proxies, the client dials no other address.
  * @returns A connection that follows the leader and reconnects until it is closed.
  * @throws DecoraftError `InvalidArgument` for invalid addresses or options, `Unavailable` if no node responds
- *   within `connectTimeoutMs`, `Unauthenticated` if the credentials do not match the cluster.
+ *   within `connectTimeoutMs`, `Unauthenticated` if the credentials do not match the cluster, or the
+ *   `token` function has no token.
  */
 export async function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
   const parsed = parseOptions('connect', OPTIONS, options);
@@ -139,6 +141,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
   if (readToken !== undefined) decodeToken(readToken);
   if (typeof metadata !== 'function' && metadata !== undefined) checkMetadata(metadata);
   signal?.throwIfAborted();
+  const login = token === undefined ? undefined : new Login({ clock, random, token });
   const pool = new ChannelPool({
     clock,
     random,
@@ -146,7 +149,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
     transport: parsed.transport,
     limits,
     secret,
-    token,
+    opener: login,
     tls,
     // Also applies to the addresses that the cluster reports.
     pin: addresses.map((address) => /#(.*)/.exec(address)?.[1]).find((pin) => pin !== undefined),
@@ -158,6 +161,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
       ...parsed,
       addresses,
       pool,
+      login,
       window: { ...DEFAULT_WINDOW, ...parsed.window },
       keepsStandbys: (secret ?? token ?? tls) !== undefined,
     });

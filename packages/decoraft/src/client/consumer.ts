@@ -1,6 +1,7 @@
 import {
   backoff,
   DecoraftError,
+  getDetail,
   getErrorMessage,
   hasCode,
   MAX_INT32,
@@ -196,6 +197,8 @@ export class Consumer<Event> {
 
 function isTemporary(thrown: unknown): boolean {
   if (!(thrown instanceof DecoraftError)) return false;
+  // The server that issues the tokens may be down for a while.
+  if (getDetail(thrown, 'reset') === 'loggedOut') return true;
   return hasCode(thrown, 'SessionExpired', 'Indeterminate') || thrown.nextStep === 'try later';
 }
 

@@ -27,6 +27,7 @@ import type { CallOptions } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
 import { LivePages, type PageSource } from './reads/live-pages.js';
+import type { LiveSink, RunningQuery } from './reads/live-query.js';
 import { LiveStream } from './reads/live-stream.js';
 import { QueryExecutor } from './reads/query-executor.js';
 
@@ -72,10 +73,6 @@ export class GroupClient {
     this.live = new LiveStream(
       options,
       createRouter(({ live }) => live),
-      (sink, call, given) =>
-        call.isIndex
-          ? new LivePages(this.#toPageSource(call, given), getIndexRange(call), sink)
-          : this.live.watch(sink, call, given),
     );
     this.events = new EventDispatcher({
       ...options,
@@ -102,6 +99,12 @@ export class GroupClient {
     if (call.operation === LIST_KEYS.id) settleWith(resolvers, this.#listKeys(call, options));
     else if (call.isIndex) settleWith(resolvers, this.#readPage(call, options));
     else this.find(call).queries.query(call, options, resolvers);
+  }
+
+  /** Starts a live query. */
+  watch(sink: LiveSink, call: MachineCall, options: CallOptions): RunningQuery {
+    if (!call.isIndex) return this.live.watch(sink, call, options);
+    return new LivePages(this.#toPageSource(call, options), getIndexRange(call), sink);
   }
 
   /** Resolves when all descendants follow the named subscriptions that this client has seen in the root. */
@@ -192,7 +195,8 @@ export class GroupClient {
     if (known) return known.client;
     const service = serviceId(groupServiceName(child.group));
     const seen = this.#path[0]!.#options.seen.ofDescendant(service);
-    const client = new GroupClient({ ...this.#options, nodes: this.nodes.fork(), service, seen }, this.#path);
+    const options = { ...this.#options, nodes: this.nodes.fork(), service, seen, onNewCluster: undefined };
+    const client = new GroupClient(options, this.#path);
     const pending = this.#path.flatMap(({ commands }) => commands.pending);
     client.commands.holdUntil(
       pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),

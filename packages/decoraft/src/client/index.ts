@@ -4,11 +4,13 @@
  * The runtime of generated clients. It runs in browsers as well as in Node: nothing here imports a Node
  * built-in.
  *
- * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to a `group-client.ts`, which
- * assembles these folders for one Raft group. A folder imports only those above it in this list:
+ * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to its `epoch.ts`, which it replaces
+ * when the user or the cluster changes. There, a `group-client.ts` assembles these folders for one Raft group.
+ * A folder imports only those above it in this list:
  *
  * - `connection/`: shared by all calls. `nodes.ts` finds the leader and reconnects, `retry.ts` repeats an
  *   attempt, `group-call.ts` sends it, and `last-seen-index.ts` keeps reads from going back in time.
+ *   `login.ts` opens all channels for one user, with the tokens of `token-source.ts`.
  * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
  *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
  * - `reads/`: queries, and one stream for all live queries. `live-pages.ts` merges those of an index.
@@ -48,6 +50,7 @@ export type { LiveQueries, LiveQuery, LiveSnapshot } from './reads/live-query.js
 export {
   type ErrorGuard,
   errorGuard,
+  findCluster,
   getLiveQuery,
   MachineClient,
   type RejectedError,
@@ -62,6 +65,7 @@ export {
   type NamedSubscriptionOptions,
   skipNamedEvent,
 } from './named-subscription.js';
+export type { Reset } from './connection/reset.js';
 export type { CallOptions, Metadata } from './connection/options.js';
 export {
   type RemoteService,

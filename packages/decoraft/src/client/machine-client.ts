@@ -53,6 +53,15 @@ export function getLiveQuery<Args extends readonly unknown[], Value>(
   );
 }
 
+/**
+ * Returns the connection that a command or event of a generated client uses, such as `boards.move`; `undefined`
+ * for other functions. For bindings to frameworks.
+ */
+export function findCluster(method: (...args: never[]) => unknown): Cluster | undefined {
+  const { client, operation } = method as BoundMethod;
+  return client instanceof MachineClient ? describeCall(client, operation!).cluster : undefined;
+}
+
 /** Returns the connection of a client, and its call of an operation without arguments. */
 export let describeCall: (client: MachineClient, name: string) => { cluster: Cluster; call: MachineCall };
 

@@ -70,7 +70,7 @@ export interface ServiceCallsOptions {
   /** Runs a user's call through all interceptors. */
   readonly run: (
     request: ClientRequest,
-    start: (request: ClientRequest, resolvers: Resolvers) => void,
+    start: (request: ClientRequest, resolvers: Resolvers, epoch: { readonly ended: AbortSignal }) => void,
   ) => Promise<unknown>;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
@@ -91,14 +91,15 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   call(call: ServiceCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#options.run(createRequest('service', call, options), (request, resolvers) =>
-      this.#call(call, request, resolvers),
+    return this.#options.run(createRequest('service', call, options), (request, resolvers, epoch) =>
+      this.#call(call, request, resolvers, epoch.ended),
     );
   }
 
   stream(call: ServiceCall, options: CallOptions = {}): AsyncIterable<unknown> {
-    const begin = (ended: AbortSignal): Promise<unknown> =>
-      this.#options.run(createRequest('stream', call, options), (request, resolvers) => {
+    const begin: ServiceStreamOptions['begin'] = (ended, endAtReset) =>
+      this.#options.run(createRequest('stream', call, options), (request, resolvers, epoch) => {
+        endAtReset(epoch.ended);
         const { signal: requestSignal } = request.options;
         // An interceptor may have set another signal.
         const combinedSignal =
@@ -111,10 +112,10 @@ export class ServiceCalls implements ServiceCaller {
     };
   }
 
-  #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers): void {
+  #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers, reset: AbortSignal): void {
     const { address, nodes } = this.#options;
     try {
-      const unary = new UnaryCall(this.#options, call, request, resolvers);
+      const unary = new UnaryCall(this.#options, call, request, resolvers, reset);
       const connected = nodes.findConnected(address);
       if (connected) return unary.send(connected);
       this.#connect(call, request.options).then(
@@ -134,7 +135,7 @@ export class ServiceCalls implements ServiceCaller {
   ): Promise<AsyncIterable<unknown>> {
     const { clock } = this.#options;
     const { metadata, timeoutMs = Infinity } = request.options;
-    const source = createSource(call, request);
+    const source = createSource(call, request, signal);
     try {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       const args = encodeArguments(this.#options, call, request);
@@ -202,8 +203,11 @@ class ArgumentStream {
   readonly #call: ServiceCall;
   #thrown: { readonly reason: unknown } | undefined;
 
-  /** @throws DecoraftError `InvalidArgument` unless `source` is an async iterable. */
-  constructor(call: ServiceCall, source: unknown) {
+  /**
+   * @param ended No item is sent after this signal has aborted.
+   * @throws DecoraftError `InvalidArgument` unless `source` is an async iterable.
+   */
+  constructor(call: ServiceCall, source: unknown, ended: AbortSignal) {
     if (!isAsyncIterable(source)) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -211,7 +215,7 @@ class ArgumentStream {
       );
     }
     this.#call = call;
-    this.payloads = this.#encode(source);
+    this.payloads = this.#encode(source, ended);
   }
 
   /** Returns the error for the caller: an error thrown by its own stream stays unchanged. */
@@ -219,8 +223,11 @@ class ArgumentStream {
     return this.#thrown ? this.#thrown.reason : toServiceError(thrown, this.#call);
   }
 
-  async *#encode(source: AsyncIterable<unknown>): AsyncGenerator<Uint8Array, void> {
-    for await (const item of this.#recordErrors(source)) yield encodeValue(item);
+  async *#encode(source: AsyncIterable<unknown>, ended: AbortSignal): AsyncGenerator<Uint8Array, void> {
+    for await (const item of this.#recordErrors(source)) {
+      ended.throwIfAborted();
+      yield encodeValue(item);
+    }
   }
 
   async *#recordErrors(source: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
@@ -243,8 +250,8 @@ interface ServiceStreamOptions {
   readonly signal: AbortSignal | undefined;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
-  /** Makes the call and returns its items; aborting `ended` ends them. */
-  readonly begin: (ended: AbortSignal) => Promise<unknown>;
+  /** Makes the call and returns its items; aborting `ended` ends them. Passes `Epoch.ended` to `endAtReset`. */
+  readonly begin: (ended: AbortSignal, endAtReset: (reset: AbortSignal) => void) => Promise<unknown>;
 }
 
 /** Iterates over the items of a service's stream. The call is made when the first item is requested. */
@@ -253,7 +260,8 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
   readonly #ended = new AbortController();
   #items: Promise<AsyncIterator<unknown>> | undefined;
   #hasEnded = false;
-  #removeListeners: readonly (() => void)[] = [];
+  #removeListeners: (() => void)[] = [];
+  #reset: AbortSignal | undefined;
 
   constructor(options: ServiceStreamOptions) {
     this.#options = options;
@@ -264,6 +272,8 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
     try {
       const items = await (this.#items ??= this.#begin());
       const result = await items.next();
+      // The item may have waited in a buffer since the time of the former user.
+      this.#reset?.throwIfAborted();
       if (!result.done) return { done: false, value: result.value };
       this.#finish();
       return { done: true, value: undefined };
@@ -291,7 +301,10 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
     const { begin, call, closed, signal } = this.#options;
     signal?.throwIfAborted();
     this.#removeListeners = [onAbort(closed, this.#end), onAbort(signal, this.#end)];
-    const items = await begin(this.#ended.signal);
+    const items = await begin(this.#ended.signal, (reset) => {
+      this.#reset = reset;
+      if (!this.#hasEnded) this.#removeListeners.push(onAbort(reset, this.#end));
+    });
     if (isAsyncIterable(items)) return items[Symbol.asyncIterator]();
     const message = `${getServiceName(call)}.${call.name}: an interceptor must return an AsyncIterable for a stream`;
     throw new DecoraftError('InvalidArgument', message);
@@ -307,6 +320,7 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
   #toCallerError(thrown: unknown): unknown {
     const { closed, signal } = this.#options;
     if (signal?.aborted) return takeAbortReason(signal);
+    if (this.#reset?.aborted) return amendError(this.#reset.reason, { mayHaveHappened: true });
     if (!closed.aborted) return thrown;
     const message = 'the connection to the cluster was closed before the stream ended';
     return new DecoraftError('Cancelled', message, { cause: thrown, mayHaveHappened: true });
@@ -322,6 +336,8 @@ class UnaryCall implements Resolvers<Uint8Array> {
   readonly #call: ServiceCall;
   readonly #request: ClientRequest;
   readonly #resolvers: Resolvers;
+  /** See `Epoch.ended`. */
+  readonly #reset: AbortSignal;
   readonly #source: ArgumentStream | undefined;
   readonly #args: CallArguments;
   readonly #ids: ReturnType<typeof getServiceIds>;
@@ -330,12 +346,19 @@ class UnaryCall implements Resolvers<Uint8Array> {
   readonly #routes: Route[] = [];
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor(options: ServiceCallsOptions, call: ServiceCall, request: ClientRequest, resolvers: Resolvers) {
+  constructor(
+    options: ServiceCallsOptions,
+    call: ServiceCall,
+    request: ClientRequest,
+    resolvers: Resolvers,
+    reset: AbortSignal,
+  ) {
     this.#options = options;
     this.#call = call;
     this.#request = request;
     this.#resolvers = resolvers;
-    this.#source = createSource(call, request);
+    this.#reset = reset;
+    this.#source = createSource(call, request, reset);
     this.#args = encodeArguments(options, call, request);
     this.#ids = getServiceIds(call);
     // Sending a stream may take any length of time.
@@ -350,6 +373,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     const { method, service } = this.#ids;
     this.#routes.push(route);
     try {
+      this.#reset.throwIfAborted();
       route.channel.start(service, method, this.#args.bytes, options, this, this.#source?.payloads);
     } catch (thrown) {
       this.fail(thrown);
@@ -414,8 +438,12 @@ function createRequest(kind: 'service' | 'stream', call: ServiceCall, options: C
   return 'source' in call ? { ...request, source: call.source } : request;
 }
 
-function createSource(call: ServiceCall, { source }: ClientRequest): ArgumentStream | undefined {
-  return 'source' in call ? new ArgumentStream(call, source) : undefined;
+function createSource(
+  call: ServiceCall,
+  { source }: ClientRequest,
+  ended: AbortSignal,
+): ArgumentStream | undefined {
+  return 'source' in call ? new ArgumentStream(call, source, ended) : undefined;
 }
 
 /**

@@ -27,6 +27,7 @@ export {
   type Dialer,
   type EntityClients,
   type EventBatchContext,
+  findCluster,
   getLiveQuery,
   type IndexPage,
   type IndexRange,

@@ -29,6 +29,14 @@ export interface ChannelPoolOptions extends Omit<ChannelOptions, 'onSilenceRepor
   /** Delays between connection attempts. Default: 50 to 5,000 ms. */
   readonly backoff?: BackoffOptions | undefined;
   readonly random?: Random | undefined;
+  /**
+   * Opens the channels in place of `openChannel`, and is closed with the pool.
+   *
+   * @internal
+   */
+  readonly opener?:
+    | { open(address: string, options: ChannelOptions): Promise<Channel>; close(): void }
+    | undefined;
 }
 
 /** State of one address. */
@@ -141,6 +149,7 @@ export class ChannelPool {
       channel?.close('the pool is closed');
     }
     this.#entries.clear();
+    this.#options.opener?.close();
   }
 
   /** Probes the other servers. A report alone proves nothing: its sender may be the one that is cut off. */
@@ -184,7 +193,8 @@ export class ChannelPool {
     try {
       const startedMs = this.#clock.monotonicMs();
       const onSilenceReport = (responsive: readonly string[]) => this.#verifyReport(address, responsive);
-      const channel = await openChannel(address, { ...this.#options, onSilenceReport, signal });
+      const { opener = { open: openChannel } } = this.#options;
+      const channel = await opener.open(address, { ...this.#options, onSilenceReport, signal });
       const openedMs = this.#clock.monotonicMs();
       entry.channel = channel;
       entry.openingMs = openedMs - startedMs;

@@ -145,6 +145,19 @@ export interface Channel {
    */
   readonly serverTimeMs?: number | undefined;
   /**
+   * The ID that the token has proved; `undefined` if the server has no authentication, or runs rc.2.
+   *
+   * @internal
+   */
+  readonly principalId?: string | undefined;
+  /**
+   * Replaces the token. Resolves when the server has accepted it, or the channel has closed. The server closes
+   * the channel if the token is invalid, or has another ID or other roles. Never rejects.
+   *
+   * @internal
+   */
+  renewToken(token: string): Promise<void>;
+  /**
    * Whether a call with `maxTimeoutMs` has timed out after a second or more without any message from the
    * server, or a probe has had no response, and no message has arrived since.
    */
@@ -160,6 +173,12 @@ export interface Channel {
 }
 
 export interface ChannelOptions extends ClientCredentials {
+  /**
+   * Returns the tokens for renewals, in place of `token`.
+   *
+   * @internal
+   */
+  readonly getNextToken?: (() => Promise<string>) | undefined;
   /** Verifies servers whose address does not end with `#<pin>` itself. */
   readonly pin?: string | undefined;
   /** By default `webSocketDialer()`: WebSockets, or a direct connection to a server in the same process. */

@@ -3,6 +3,7 @@ import {
   createDeferred,
   DeadlineTimer,
   DecoraftError,
+  type Deferred,
   getErrorMessageWithoutCode,
   MalformedBytes,
   type Resolvers,
@@ -71,6 +72,7 @@ interface ClientChannelOptions {
   /** See {@link ChannelOptions.metadata}. */
   readonly metadata?: ChannelOptions['metadata'];
   readonly token?: ChannelOptions['token'];
+  readonly getNextToken?: ChannelOptions['getNextToken'];
   readonly onSilenceReport?: ChannelOptions['onSilenceReport'];
 }
 
@@ -105,6 +107,8 @@ export class ClientChannel implements Channel, ChannelLoad {
   #end: DecoraftError | undefined;
   readonly #options: ClientChannelOptions;
   #renewal: Timer | undefined;
+  /** The token whose hello awaits its response. The server allows one at a time. */
+  #offered: { readonly token: string; readonly answered: Deferred<void> } | undefined;
 
   constructor(options: ClientChannelOptions) {
     const { connection, hello, limits, clock, metadata } = options;
@@ -135,6 +139,10 @@ export class ClientChannel implements Channel, ChannelLoad {
   get serverTimeMs(): number | undefined {
     const { timeMs } = this.#options.hello;
     return timeMs && timeMs + Math.floor(this.#clock.monotonicMs() - this.#openedMs);
+  }
+
+  get principalId(): string | undefined {
+    return this.#options.hello.principalId;
   }
 
   get bufferedBytes(): number {
@@ -227,6 +235,19 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (this.#findRefusal(request, {})) return false;
     writeRequest(this.#batcher, request);
     return true;
+  }
+
+  async renewToken(token: string): Promise<void> {
+    const { hello, limits } = this.#options;
+    // A server without authentication refuses a second hello.
+    if (hello.principalId === undefined && hello.expiresInMs === undefined) return;
+    while (this.#offered && this.#offered.token !== token) await this.#offered.answered.promise;
+    if (!this.#offered && !this.#end) {
+      this.#renewal?.cancel();
+      this.#offered = { token, answered: createDeferred() };
+      writeHello(this.#batcher, limits, { token });
+    }
+    await this.#offered?.answered.promise;
   }
 
   probe(): Probe {
@@ -403,7 +424,8 @@ export class ClientChannel implements Channel, ChannelLoad {
         this.#isDraining = true;
         return;
       case 'hello':
-        if (!this.#renewal) throw new MalformedBytes('a server must not send hello');
+        if (!this.#offered) throw new MalformedBytes('a server must not send hello');
+        this.#endOffer();
         return this.#scheduleRenewal(decodeHello(frame).expiresInMs);
       case 'part':
         throw new MalformedBytes('a part must be a message of its own');
@@ -419,15 +441,20 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   /** Sends a new token at half the remaining life of the current one. Calls and streams continue. */
   #scheduleRenewal(expiresInMs: number | undefined): void {
-    const { limits, token: source } = this.#options;
+    const source = this.#options.getNextToken ?? this.#options.token;
     if (expiresInMs === undefined || typeof source !== 'function' || this.#end) return;
     this.#renewal?.cancel();
     this.#renewal = this.#clock.after(Math.max(expiresInMs / 2, MIN_RENEWAL_DELAY_MS), () => {
       resolveToken(source).then(
-        (token) => writeHello(this.#batcher, limits, { token }),
+        (token) => this.renewToken(token),
         () => this.#scheduleRenewal(expiresInMs / 2),
       );
     });
+  }
+
+  #endOffer(): void {
+    this.#offered?.answered.resolve();
+    this.#offered = undefined;
   }
 
   /** Ignores late responses to unknown requests. A response of the wrong kind closes the connection. */
@@ -504,6 +531,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#deadlines.stop();
     this.#keepAlive.stop();
     this.#renewal?.cancel();
+    this.#endOffer();
     for (const request of this.#requests.takeAll()) {
       request.fail(
         new DecoraftError('Unavailable', reason, {

@@ -24,9 +24,10 @@ export interface ClientCredentials {
   readonly secret?: ClusterSecret | undefined;
   /**
    * An access token: from `decoraft token`, `createToken` or the provider in the server's `auth`. A function
-   * is called before each connection, and whenever half of the token's remaining life has passed.
+   * is called when the client connects or reconnects, and whenever half of the token's remaining life has
+   * passed. It returns `undefined` if the user is not logged in. See `Cluster.refreshToken`.
    */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined;
   /** Own certificates, in place of `secret`. Not available in browsers. */
   readonly tls?: TlsFiles | undefined;
 }
@@ -52,6 +53,8 @@ export async function resolveToken(source: ClientCredentials['token']): Promise<
     throw new DecoraftError('Unavailable', `the token function failed: ${getErrorMessage(cause)}`, { cause });
   }
   if (typeof token === 'string' && token !== '') return token;
+  if (token === undefined)
+    throw new DecoraftError('Unauthenticated', 'the token function has returned no token');
   throw new DecoraftError(
     'Unauthenticated',
     'token must be a non-empty string, or a function that returns one',

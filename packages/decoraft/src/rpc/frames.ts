@@ -338,6 +338,9 @@ const PROTOCOL_VERSION = 2;
 const HAS_TOKEN = 1;
 const HAS_EXPIRY = 2;
 const HAS_TIME = 4;
+const HAS_PRINCIPAL = 8;
+/** Has no field. Clients of rc.2 do not set this bit, and refuse a hello with {@link HAS_PRINCIPAL}. */
+const READS_PRINCIPAL = 16;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -347,6 +350,10 @@ interface HelloAuthentication {
   readonly expiresInMs?: number | undefined;
   /** Sent by servers: their wall clock, in milliseconds since 1970. */
   readonly timeMs?: number | undefined;
+  /** Sent by clients that accept {@link principalId}. */
+  readonly readsPrincipal?: boolean | undefined;
+  /** Sent by servers: the ID that the credentials of the client have proved. */
+  readonly principalId?: string | undefined;
 }
 
 /** Limits that each side announces in its first message. */
@@ -359,7 +366,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, timeMs, token }: HelloAuthentication = {},
+  { expiresInMs, principalId, readsPrincipal, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -370,7 +377,13 @@ export function writeHello(
   if (token) body.text(token);
   if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
   if (timeMs) body.u53(Math.max(0, Math.floor(timeMs)));
-  const features = (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0) | (timeMs ? HAS_TIME : 0);
+  if (principalId) body.text(principalId);
+  const features =
+    (token ? HAS_TOKEN : 0) |
+    (expiresInMs ? HAS_EXPIRY : 0) |
+    (timeMs ? HAS_TIME : 0) |
+    (principalId ? HAS_PRINCIPAL : 0) |
+    (readsPrincipal ? READS_PRINCIPAL : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -400,6 +413,8 @@ export function decodeHello(frame: HelloFrame): Hello {
     ...(frame.features & HAS_TOKEN ? { token: reader.text() } : {}),
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
     ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
+    ...(frame.features & HAS_PRINCIPAL ? { principalId: reader.text() } : {}),
+    ...(frame.features & READS_PRINCIPAL ? { readsPrincipal: true } : {}),
   };
   reader.end();
   return hello;

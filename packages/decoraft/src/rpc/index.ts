@@ -27,7 +27,7 @@ export {
   type Listener,
   parseAddress,
 } from './connection.js';
-export type { ClientCredentials, ClusterSecret, TlsFiles } from './credentials.js';
+export { type ClientCredentials, type ClusterSecret, resolveToken, type TlsFiles } from './credentials.js';
 export { type Frame, type RawFrame, readFrames, splitFrames, WHOLE_PAYLOAD_BYTES } from './frames.js';
 export {
   checkConnectionLimits,

@@ -33,6 +33,8 @@ function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): voi
     service: 1,
     ports: { clock, random, closed: closing.signal },
     seen: new LastSeenIndex(1),
+    ended: new AbortController().signal,
+    verifyCluster: async () => undefined,
     contracts: new ContractNegotiator(),
     sessionTimeoutMs: 5_000,
     onSessionExpired,

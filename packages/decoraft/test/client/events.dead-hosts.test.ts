@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { noopLogger, VirtualClock } from '../../src/base/index.js';
 import { EventDispatcher, type EventDispatcherOptions } from '../../src/client/events/event-dispatcher.js';
+import { ClientSubscription } from '../../src/client/events/subscription.js';
 import { encodeSessionTimeout } from '../../src/protocol/index.js';
 
 const NO_BYTES = new Uint8Array(0);
@@ -19,7 +20,11 @@ it('a relayed event stream without a response moves to the follower that relays 
     },
   };
   const events = createDispatcher(() => ({ address: follower, channel, insteadOf: 'leader:1' }));
-  events.subscribe((register) => register({ machine: 'm', operation: 1, name: 'onChanged', args: [] }, {}));
+  await events.register(
+    new ClientSubscription(events),
+    { machine: 'm', operation: 1, name: 'onChanged', args: [] },
+    {},
+  );
   await nextTurn();
 
   follower = 'alive:1';

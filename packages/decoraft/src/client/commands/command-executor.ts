@@ -31,7 +31,8 @@ import {
   type KeyRouter,
 } from '../connection/group-call.js';
 import type { CallOptions } from '../connection/options.js';
-import { isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
+import type { Reset } from '../connection/reset.js';
+import { ATTEMPT_TIMEOUT_MS, isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
 import { CommandPipeline } from './command-pipeline.js';
 import { FirstBatch } from './first-batch.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
@@ -44,6 +45,8 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly onSessionExpired: OnSessionExpired;
   readonly reservedSession?: boolean;
+  /** The value of {@link CommandExecutor.isExpired} before the last reset. */
+  readonly isExpired?: boolean | undefined;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose session it uses. */
@@ -79,6 +82,7 @@ export class CommandExecutor {
       timeoutMs,
       onExpired,
       isReserved: options.reservedSession ?? false,
+      isExpired: options.isExpired,
       root: options.root && options.root.#sessions,
       propose: (proposal) => this.#proposeOpening(proposal),
     });
@@ -90,6 +94,11 @@ export class CommandExecutor {
   /** The open session, if any. */
   get session(): SessionId | undefined {
     return this.#sessions.session;
+  }
+
+  /** Whether commands fail until {@link renewSession} is called. */
+  get isExpired(): boolean {
+    return this.#sessions.expired !== undefined;
   }
 
   /** The commands that have not settled. */
@@ -193,6 +202,34 @@ export class CommandExecutor {
     if (session === undefined || !this.#options.nodes.isConnected) return;
     const attempt = { timeoutMs, signal: undefined, metadata: this.#options.seen.sessionMetadata, number: 0 };
     await this.#proposeOnce({ kind: 'close-session', session }, attempt);
+  }
+
+  /**
+   * Requests the end of the session in this turn, while the channels still belong to its user. The user's locks
+   * then need not wait for the timeout.
+   */
+  sendCloseSession(): void {
+    const { nodes, seen } = this.#options;
+    const { session } = this;
+    const route = nodes.connectedLeader ?? nodes.findConnected(nodes.connectedAddresses[0]);
+    if (session === undefined || !route) return;
+    const payload = encodeClientProposal({ kind: 'close-session', session });
+    const attempt = {
+      timeoutMs: ATTEMPT_TIMEOUT_MS,
+      signal: undefined,
+      metadata: seen.sessionMetadata,
+      number: 0,
+    };
+    callGroup(this.#options, route, PROPOSE, payload, attempt).catch(() => undefined);
+  }
+
+  /** Rejects the pending commands. The session must end in the same turn. */
+  interrupt({ error, reason }: Reset): void {
+    for (const command of this.pending) {
+      // A new cluster refuses the command in flight, which proves that this attempt has not run.
+      const awaitsRefusal = reason === 'clusterChanged' && command.inFlight > 0;
+      if (!awaitsRefusal) this.#cancel(command, command.createExpiredError(error));
+    }
   }
 
   #getClosedError(command: PendingCommand): DecoraftError | undefined {
@@ -338,7 +375,7 @@ export class CommandExecutor {
   }
 
   async #proposeOnce(proposal: ClientProposal, attempt: RetryAttempt): Promise<Reply> {
-    const { nodes, seen } = this.#options;
+    const { nodes, seen, verifyCluster } = this.#options;
     const routing = routeToLeader(nodes, attempt.number, attempt.signal);
     const route = await awaitRoute(this.#options, attempt, routing);
     const send = (sent: ClientProposal) =>
@@ -348,6 +385,7 @@ export class CommandExecutor {
     const { cluster, leaderAddress, replies } = await sending;
     const reply = replies[0]!;
     nodes.noteLeader(leaderAddress ?? route.address);
+    if (seen.checkCluster({ cluster })) await verifyCluster();
     seen.note({ cluster, index: reply.index });
     return reply;
   }

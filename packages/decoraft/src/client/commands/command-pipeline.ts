@@ -306,12 +306,12 @@ export class CommandPipeline {
   }
 
   #handleReply(command: PendingCommand, number: number, reply: Reply, cluster: number): void {
-    const { onExpired, seen, window } = this.#options;
+    const { onExpired, onNewCluster, seen, window } = this.#options;
     const position = { cluster, index: reply.index };
     const mismatch = seen.checkCluster(position);
     const rejection = getRejection(reply) ?? mismatch;
-    if (rejection?.code === 'SessionExpired') seen.switchCluster(cluster);
-    else if (!mismatch) seen.note(position);
+    if (!mismatch) seen.note(position);
+    else if (rejection?.code === 'SessionExpired') onNewCluster?.(cluster);
     if (command.isSettled) return;
     if (rejection?.code === 'SessionExpired') {
       onExpired(rejection);

@@ -3,6 +3,7 @@ import {
   createDeferred,
   type Deferred,
   DecoraftError,
+  getDetail,
   getErrorMessageWithoutCode,
   mayBeInLog,
   type Resolvers,
@@ -134,13 +135,19 @@ export class PendingCommand {
     return createCommandError(what, options, { kind: 'failed', mayHaveHappened, lastError });
   }
 
-  /** Creates the error for a command whose session has expired: it can no longer be retried safely. */
+  /**
+   * Creates the error for a command whose session has expired, or whose user has left: it can no longer be
+   * retried safely.
+   */
   createExpiredError(cause: DecoraftError): DecoraftError {
     const { mayBeApplied: mayHaveHappened, what } = this;
     const effect = mayHaveHappened ? 'it may have been applied' : 'it was not applied';
-    return new DecoraftError('SessionExpired', `${what}: ${getErrorMessageWithoutCode(cause)}; ${effect}`, {
+    // After `Unauthenticated`, a caller would log in and repeat the command.
+    const code = mayHaveHappened && cause.code === 'Unauthenticated' ? 'Indeterminate' : cause.code;
+    const reset = getDetail(cause, 'reset');
+    return new DecoraftError(code, `${what}: ${getErrorMessageWithoutCode(cause)}; ${effect}`, {
       cause,
-      data: { mayHaveHappened },
+      data: { mayHaveHappened, ...(reset !== undefined && { reset }) },
       mayHaveHappened,
     });
   }

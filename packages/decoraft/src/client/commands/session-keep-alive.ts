@@ -166,6 +166,8 @@ export class SessionKeepAlive {
     request: Uint8Array,
   ): Promise<boolean> {
     const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, service } = this.#options;
+    // After a reset, the route may belong to another user.
+    if (this.#isClosed) return false;
     const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
     const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
     const metadata = this.#options.seen.sessionMetadata;

@@ -24,6 +24,8 @@ export interface SessionManagerOptions {
   readonly timeoutMs: number;
   readonly onExpired: OnSessionExpired;
   readonly isReserved: boolean;
+  /** Whether a session before the last reset has ended, and no new session is allowed yet. */
+  readonly isExpired?: boolean | undefined;
   /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
   readonly root?: SessionManager | undefined;
   /** Commits a proposal outside any session, with retries. */
@@ -49,6 +51,10 @@ export class SessionManager {
 
   constructor(options: SessionManagerOptions) {
     this.#options = options;
+    if (options.isExpired && !options.root) {
+      const message = 'the session of the former login or cluster has ended; call cluster.renewSession()';
+      this.#state = { kind: 'expired', error: new DecoraftError('SessionExpired', message) };
+    }
     options.root?.onExpired(({ error, session }) => this.#end(session as SessionId, error));
   }
 

@@ -1,4 +1,5 @@
 import {
+  amendError,
   type Clock,
   createDeferred,
   DecoraftError,
@@ -7,7 +8,9 @@ import {
   WaitQueue,
   type WaitQueueEntry,
 } from '../../base/index.js';
-import { type CallOptions, checkCallOptions } from './options.js';
+import type { ClientRequest } from './interceptors.js';
+import type { HeldCall } from './login.js';
+import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 
 /**
  * Tracks the pending calls of a connection. Aborting a call's signal or closing the connection rejects the
@@ -48,13 +51,29 @@ export class CallTracker {
   }
 
   /**
+   * Rejects the calls of an epoch that has ended. Commands are left to their executor, which can tell whether
+   * they may have run.
+   */
+  interrupt(error: DecoraftError): void {
+    for (const call of this.#pending.toArray()) {
+      if (call.isHeld || call.kind === 'command') continue;
+      call.reject(amendError(error, { mayHaveHappened: call.kind === 'service' || call.kind === 'stream' }));
+    }
+  }
+
+  /**
    * Starts a call and returns its result.
    *
    * @param what See {@link PendingCall.what}.
    * @throws The signal's reason when it aborts; DecoraftError `Cancelled` when the connection drains or
    *   closes, `InvalidArgument` for invalid options.
    */
-  run(options: CallOptions, start: (resolvers: Resolvers) => void, what = ''): Promise<unknown> {
+  run(
+    options: CallOptions,
+    start: (call: PendingCall) => void,
+    what = '',
+    kind?: ClientRequest['kind'],
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
       const { signal } = options;
@@ -62,6 +81,8 @@ export class CallTracker {
       if (signal?.aborted) throw signal.reason;
       const call: PendingCall = {
         what,
+        kind,
+        isHeld: false,
         sinceMs: this.#clock.monotonicMs(),
         resolve: (result) => {
           resolve(result);
@@ -76,6 +97,28 @@ export class CallTracker {
       const entry = this.#pending.add(call);
       try {
         start(call);
+      } catch (thrown) {
+        call.reject(thrown);
+      }
+    });
+  }
+
+  /** Adds a call to `Login.heldCalls`. It does not start if it has timed out or was cancelled by then. */
+  hold(call: PendingCall, options: CallOptions, held: HeldCall[], start: () => void): void {
+    const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    call.isHeld = true;
+    const timer = this.#clock.after(timeoutMs, () => {
+      call.isHeld = false;
+      const message = `refreshToken() has not finished within ${timeoutMs} ms; the call was not sent`;
+      call.reject(new DecoraftError('Unavailable', message));
+    });
+    held.push((failure) => {
+      timer.cancel();
+      if (!call.isHeld || signal?.aborted || this.#phase === 'closed') return;
+      call.isHeld = false;
+      if (failure) return call.reject(failure);
+      try {
+        start();
       } catch (thrown) {
         call.reject(thrown);
       }
@@ -103,10 +146,13 @@ export class CallTracker {
 }
 
 /** A call of the user. */
-interface PendingCall extends Resolvers {
+export interface PendingCall extends Resolvers {
   /** `machine.method`; empty for calls that may take any length of time. */
   readonly what: string;
   readonly sinceMs: number;
+  readonly kind: ClientRequest['kind'] | undefined;
+  /** Whether the call waits for `Cluster.refreshToken`, and so belongs to no epoch yet. */
+  isHeld: boolean;
 }
 
 /**

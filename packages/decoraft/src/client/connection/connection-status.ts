@@ -1,6 +1,7 @@
 import type { DecoraftError } from '../../base/index.js';
 import { onAbort } from '../../base/index.js';
 import type { ChannelPool } from '../../rpc/index.js';
+import type { Login } from './login.js';
 import type { NodeRouter } from './nodes.js';
 import { StatusTracker } from './status-tracker.js';
 
@@ -9,21 +10,24 @@ import { StatusTracker } from './status-tracker.js';
  *
  * - `connected`: at least one node is connected.
  * - `reconnecting`: no node is connected. The client keeps trying all of them; calls wait.
+ * - `unauthenticated`: the user is not logged in, or the nodes refuse the token. Calls reject with
+ *   `Unauthenticated`. The client keeps calling the `token` function, about every 10 s.
  * - `draining`: new calls are rejected and pending ones complete.
  * - `closed`: final.
  */
-export type ConnectionStatus = 'connected' | 'reconnecting' | 'draining' | 'closed';
+export type ConnectionStatus = 'connected' | 'reconnecting' | 'unauthenticated' | 'draining' | 'closed';
 
 export interface StatusChange {
   readonly status: ConnectionStatus;
   readonly previous: ConnectionStatus;
-  /** Why the last connection was lost, if `status` is `reconnecting`. */
+  /** Why the last connection was lost, if `status` is `reconnecting` or `unauthenticated`. */
   readonly reason?: DecoraftError;
 }
 
 export interface ConnectionMonitorOptions {
   readonly pool: ChannelPool;
   readonly nodes: NodeRouter;
+  readonly login: Login | undefined;
   /** Aborted when the cluster connection is closed. */
   readonly closed: AbortSignal;
   readonly onChange: (change: StatusChange) => void;
@@ -44,10 +48,11 @@ export class ConnectionMonitor {
 
   constructor(options: ConnectionMonitorOptions) {
     this.#options = options;
+    if (options.login?.refusal) this.status.become('unauthenticated');
     // The pool outlives the connections to further groups.
     onAbort(
       options.closed,
-      options.pool.onChange((lost) => this.#update(lost)),
+      options.pool.onChange((lost) => this.update(lost)),
     );
   }
 
@@ -61,9 +66,12 @@ export class ConnectionMonitor {
     if (this.status.become(status)) this.#options.onChange({ status, previous, ...(reason && { reason }) });
   }
 
-  #update(reason: DecoraftError | undefined): void {
-    if (this.#options.nodes.isConnected) return this.become('connected');
-    this.become('reconnecting', reason);
+  /** Derives the status from the channels and the login. */
+  update(reason: DecoraftError | undefined): void {
+    const { login, nodes } = this.#options;
+    if (nodes.isConnected) return this.become('connected');
+    if (login?.refusal) this.become('unauthenticated', login.refusal);
+    else this.become('reconnecting', reason);
     void this.#reconnect();
   }
 

@@ -65,6 +65,12 @@ export interface GroupCallContext {
   readonly ports: RetryPorts;
   readonly seen: LastSeenIndex;
   readonly contracts: ContractNegotiator;
+  /** Aborts at a reset. No request may follow, because the channels then belong to another user or cluster. */
+  readonly ended: AbortSignal;
+  /** Resets the connection if all connected nodes belong to another cluster than before. Never rejects. */
+  readonly verifyCluster: () => Promise<void>;
+  /** Resets the connection. Absent for the child of a split group, which has a cluster ID of its own. */
+  readonly onNewCluster?: ((cluster: number) => void) | undefined;
 }
 
 /** Finds the counterpart of an executor in another part of a split group. */
@@ -125,18 +131,20 @@ export async function awaitRoute(
 
 /** Calls the group's service on one node. Failures are recorded and influence the next route. */
 export async function callGroup(
-  { nodes, ports, service }: GroupCallContext,
+  { ended, nodes, ports, service, verifyCluster }: GroupCallContext,
   route: Route,
   method: number,
   payload: Uint8Array,
   attempt: RetryAttempt,
 ): Promise<BatchResponse> {
+  ended.throwIfAborted();
   const options = getRequestOptions(ports, attempt);
   try {
     return decodeResponse(await route.channel.call(service, method, payload, options));
   } catch (thrown) {
     const error = DecoraftError.from(thrown);
     nodes.noteError(route.address, error.message);
+    if (error.code === 'ClusterMismatch') await verifyCluster();
     if (isServiceMissing(thrown)) throw createNotHostedError(nodes, route.address, thrown);
     if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);
     if (isTransient(thrown) && !isOverloaded(thrown)) nodes.doubtLeader(route.address);

@@ -34,6 +34,7 @@ export class LastSeenIndex {
   /** 0 until a reply or token has identified the cluster. */
   #cluster = 0;
   #index = 0;
+  #isConfirmed = false;
 
   /**
    * @param token The initial read token.
@@ -56,6 +57,11 @@ export class LastSeenIndex {
     return this.#cluster;
   }
 
+  /** Whether a node has identified the cluster, and not only a read token. */
+  get isConfirmed(): boolean {
+    return this.#isConfirmed;
+  }
+
   get value(): number {
     return this.#index;
   }
@@ -71,23 +77,20 @@ export class LastSeenIndex {
   }
 
   /**
-   * Records an index from a reply or token.
+   * Records an index from a reply.
    *
    * @throws DecoraftError `ClusterMismatch` if it comes from another cluster.
    */
   note(seen: SeenPosition): void {
+    this.#record(seen);
+    this.#isConfirmed ||= seen.cluster !== 0;
+  }
+
+  #record(seen: SeenPosition): void {
     const mismatch = this.checkCluster(seen);
     if (mismatch) throw mismatch;
     if (seen.cluster !== 0) this.#cluster = seen.cluster;
     this.noteIndex(seen.index);
-  }
-
-  /** Accepts another cluster after the session has expired; indexes of the old one are meaningless there. */
-  switchCluster(cluster: number): void {
-    if (cluster === this.#cluster) return;
-    for (const seen of this.#descendants?.values() ?? []) seen.switchCluster(0);
-    this.#index = 0;
-    this.#cluster = cluster;
   }
 
   /** Returns a `ClusterMismatch` error if `cluster` is another one than this client's. */
@@ -108,14 +111,14 @@ export class LastSeenIndex {
 
   /** Records all parts of a read token. @throws DecoraftError See {@link read}. */
   observe(token: string): void {
-    this.note(this.read(token));
+    this.#record(this.read(token));
     for (const part of decodeParts(token).slice(1)) {
       // A token may be forged, and must not grow the map without a limit.
       if (
         this.#descendants &&
         (this.#descendants.has(part.service) || this.#descendants.size < MAX_SPLIT_PARTS)
       )
-        this.ofDescendant(part.service).note(part);
+        this.ofDescendant(part.service).#record(part);
     }
   }
 

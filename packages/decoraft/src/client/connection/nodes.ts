@@ -2,6 +2,7 @@ import {
   type Clock,
   createDeferred,
   DecoraftError,
+  getErrorMessageWithoutCode,
   hasCode,
   type Random,
   type Timer,
@@ -27,6 +28,8 @@ const STOPPED_MS = 5_000;
 
 /** How many learned addresses are kept. */
 const LEARNED_LIMIT = 64;
+
+const URL_SCHEME = /^wss?:\/\//;
 
 type OnLeader = (address: string, previous: string | undefined) => void;
 
@@ -65,10 +68,16 @@ export class NodeRouter {
   #lastLeader: string | undefined;
   #lastError = '';
   #turn = 0;
+  /**
+   * True while all configured addresses are URLs, and none has turned out to be that of a member. The addresses
+   * that the nodes report are then private: they may lead to another computer in the client's own network.
+   */
+  #isBehindProxy: boolean;
 
   /** @param onLeader Called when a response names another leader than the last known one. */
   constructor(addresses: readonly string[], pool: ChannelPool, clock: Clock, onLeader?: OnLeader) {
     this.#configured = [...new Set(addresses)];
+    this.#isBehindProxy = addresses.every((address) => URL_SCHEME.test(address));
     this.#pool = pool;
     this.#clock = clock;
     this.#onLeader = onLeader;
@@ -79,6 +88,7 @@ export class NodeRouter {
     const other = new NodeRouter(this.#configured, this.#pool, this.#clock);
     other.#learned = this.#learned;
     other.#standbys = this.#standbys;
+    other.#isBehindProxy = this.#isBehindProxy;
     return other;
   }
 
@@ -100,6 +110,8 @@ export class NodeRouter {
 
   /** Records the current members, to be used when all configured addresses are gone. */
   noteMembers(addresses: readonly string[]): void {
+    this.#isBehindProxy &&= !this.#configured.some((url) => addresses.includes(toBareAddress(url)));
+    if (this.#isBehindProxy) return;
     this.#learned = new Set(
       addresses.filter((address) => !this.#configured.includes(address)).slice(-LEARNED_LIMIT),
     );
@@ -109,6 +121,7 @@ export class NodeRouter {
    * Opens the missing connections to members, unless none is connected: the client may only reach a proxy.
    */
   connectStandbys(members: readonly string[]): void {
+    if (this.#isBehindProxy) return;
     this.#standbys = members.some((address) => this.#getConnected(address)) ? members : [];
     for (const address of this.#standbys) this.#connectInBackground(address);
   }
@@ -165,6 +178,10 @@ export class NodeRouter {
     return this.#inService(this.#known).some((address) => this.#getConnected(address));
   }
 
+  get connectedAddresses(): readonly string[] {
+    return this.#known.filter((address) => this.#getConnected(address));
+  }
+
   get #known(): readonly string[] {
     return [...this.#configured, ...this.#learned];
   }
@@ -174,7 +191,7 @@ export class NodeRouter {
    * refused`.
    */
   describe(): string {
-    const connected = this.#known.filter((address) => this.#getConnected(address));
+    const connected = this.connectedAddresses;
     const failed = this.#known.flatMap((address) => {
       const error = this.#pool.lastError(address);
       return error ? [`${address}: ${error.message}`] : [];
@@ -284,14 +301,9 @@ export class NodeRouter {
       signal?.throwIfAborted();
       const error = DecoraftError.from(selectError(cause));
       if (error.code === 'Unauthenticated') throw error;
-      throw new DecoraftError(
-        'Unavailable',
-        `no node is reachable (tried ${[...configured, ...others].join(', ')})`,
-        {
-          cause: selectError(cause),
-          data: { appended: false },
-        },
-      );
+      const tried = [...configured, ...others].join(', ');
+      const message = `no node is reachable (tried ${tried}): ${getErrorMessageWithoutCode(error)}`;
+      throw new DecoraftError('Unavailable', message, { cause: error, data: { appended: false } });
     }
   }
 
@@ -340,6 +352,7 @@ export class NodeRouter {
   }
 
   #isUnreachable(address: string): boolean {
+    if (this.#isBehindProxy && !this.#configured.includes(address)) return true;
     const sinceMs = this.#unreachableSinceMs.get(address);
     if (sinceMs === undefined) return false;
     const limitMs = this.#configured.includes(address) ? UNREACHABLE_CONFIGURED_MS : UNREACHABLE_MS;
@@ -391,6 +404,11 @@ export class NodeRouter {
   #connectInBackground(address: string): void {
     this.to(address).catch(() => undefined);
   }
+}
+
+/** Returns `host:port` for a URL without a path. */
+function toBareAddress(url: string): string {
+  return url.replace(URL_SCHEME, '').replace(/\/?(#.*)?$/, '');
 }
 
 /** Returns the most useful error of several connection attempts: refused credentials, or else the first. */

@@ -40,7 +40,7 @@ import {
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
-import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
+import type { ClientSubscription, SubscriptionFeed } from './subscription.js';
 
 const EVENTS = methodId(GROUP_METHOD.events);
 const RELAY_EVENTS = methodId(GROUP_METHOD.relayEvents);
@@ -204,9 +204,6 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly findChildren: (options: CallOptions) => Promise<unknown>;
 }
 
-/** Registers a subscription; resolves once the group has committed it. */
-export type RegisterSubscription = (call: MachineCall, options: CallOptions) => Promise<void>;
-
 /**
  * Manages the subscriptions of a session: registers them through the log, dispatches events from one stream,
  * and acknowledges consumed events with the heartbeats.
@@ -268,20 +265,6 @@ export class EventDispatcher implements SubscriptionFeed {
     const { lastFailure } = this.#reader;
     const details = `${size} resuming${lastFailure === '' ? '' : `; ${lastFailure}`}`;
     return [{ what: 'a leader to deliver events to subscriptions', details }];
-  }
-
-  /**
-   * Returns a subscription at once and registers it through the log; `ready` resolves when that is done.
-   *
-   * @param around Wraps the registration, for example in interceptors; it may or may not call the function it
-   *   receives.
-   */
-  subscribe(around: (register: RegisterSubscription) => Promise<unknown>): ClientSubscription {
-    const subscription = new ClientSubscription(this);
-    around((call, options) => this.#options.router.find(call).#register(subscription, call, options)).catch(
-      (thrown: unknown) => subscription.end(DecoraftError.from(thrown)),
-    );
-    return subscription;
   }
 
   async unsubscribe(
@@ -353,7 +336,8 @@ export class EventDispatcher implements SubscriptionFeed {
     this.#consumers.clear();
   }
 
-  async #register(subscription: ClientSubscription, call: MachineCall, options: CallOptions): Promise<void> {
+  /** Registers a subscription through the log. Resolves once the group has committed it. */
+  async register(subscription: ClientSubscription, call: MachineCall, options: CallOptions): Promise<void> {
     const { commands } = this.#options;
     const args = createCallArguments(this.#options, call);
     let session: SessionId | undefined;

@@ -1,5 +1,5 @@
 import type { DecoraftError } from '../../base/index.js';
-import { createDeferred, type Deferred, MAX_INT32, onAbort } from '../../base/index.js';
+import { createDeferred, type Deferred, getDetail, MAX_INT32, onAbort } from '../../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   compareEventPositions,
@@ -217,6 +217,8 @@ export class ClientSubscription implements Subscription<unknown> {
     // Does nothing if already registered.
     if (error) this.#registered.reject(error);
     if (this.#end) return;
+    // Unread events belong to the former user or cluster.
+    if (getDetail(error, 'reset') !== undefined) this.#queue.length = this.#consumedCount;
     this.#end = { error };
     this.#status.become({ kind: 'ended', reason: error });
     this.#ended.resolve(error);

@@ -3,7 +3,7 @@ import { type DecoraftError, Listeners } from '../../base/index.js';
 /**
  * The state of a live query. Immutable: every change creates a new object.
  *
- * - `loading`: no result has arrived yet.
+ * - `loading`: no result has arrived yet, or none since the user or the cluster has changed.
  * - `live`: a node has sent `value`, and will send its changes.
  * - `stale`: `value` is the last known one. The client is reconnecting, or the query has no subscriber.
  * - `failed`: the query throws or is refused. It becomes `live` again when it succeeds.
@@ -56,6 +56,8 @@ export interface RunningQuery {
 /** Connects a {@link LiveStore} to its node. */
 export interface LiveSource extends RunningQuery {
   start(): void;
+  /** Returns a number that changes with the user or the cluster. */
+  getGeneration(): number;
 }
 
 type Snapshot = LiveSnapshot<unknown>;
@@ -69,20 +71,28 @@ export class LiveStore implements LiveQuery<unknown> {
   #confirmed = this.#snapshot;
   /** The number of unsettled commands with an optimistic update. */
   #pending = 0;
-  #isEnded = false;
+  /** Why the query has ended for good. */
+  #end: DecoraftError | undefined;
+  /** The generation of the values above. */
+  #generation: number;
 
   constructor(source: LiveSource) {
     this.#source = source;
+    this.#generation = source.getGeneration();
   }
 
   get current(): unknown {
-    return this.#snapshot.value;
+    return this.getSnapshot().value;
   }
 
-  readonly getSnapshot = (): Snapshot => this.#snapshot;
+  readonly getSnapshot = (): Snapshot => {
+    this.#dropOutdated();
+    return this.#snapshot;
+  };
 
   readonly subscribe = (listener: (snapshot: Snapshot) => void): (() => void) => {
-    const stop = this.#listeners.add(() => listener(this.#snapshot));
+    this.#dropOutdated();
+    const stop = this.#listeners.add(() => listener(this.getSnapshot()));
     if (this.#listeners.size === 1) this.#source.start();
     return () => {
       const wasRunning = this.#listeners.size > 0;
@@ -97,12 +107,13 @@ export class LiveStore implements LiveQuery<unknown> {
   };
 
   optimistic(command: Promise<unknown>, update: (value: unknown) => unknown): void {
-    const { status, value } = this.#snapshot;
+    const { status, value } = this.getSnapshot();
     if (status === 'loading' || status === 'failed' || this.#listeners.size === 0) return;
     const expected = update(value);
     this.#pending++;
+    const generation = this.#generation;
     const settle = (): void => {
-      if (--this.#pending > 0) return;
+      if (generation !== this.#generation || --this.#pending > 0) return;
       this.#source.refresh();
     };
     command.then(settle, () => {
@@ -128,7 +139,7 @@ export class LiveStore implements LiveQuery<unknown> {
     return {
       next: async () => {
         for (;;) {
-          if (isDone || this.#isEnded) return end();
+          if (isDone || this.#end) return end();
           const snapshot = this.#snapshot;
           if (snapshot.error) {
             end();
@@ -154,11 +165,29 @@ export class LiveStore implements LiveQuery<unknown> {
 
   /** Ends all loops. A query without a value fails with `error`. */
   end(error: DecoraftError): void {
-    this.#isEnded = true;
+    this.#end = error;
     const { status, value } = this.#confirmed;
     this.#confirmed =
       status === 'live' || status === 'stale' ? { status: 'stale', value } : { status: 'failed', error };
     this.#show(this.#confirmed);
+  }
+
+  /** Starts the query again in a new generation, if it has subscribers. */
+  restart(): void {
+    if (this.#listeners.size === 0) return;
+    this.#source.stop();
+    this.#dropOutdated();
+    this.#source.start();
+    this.#listeners.emit();
+  }
+
+  #dropOutdated(): void {
+    const generation = this.#source.getGeneration();
+    if (generation === this.#generation) return;
+    this.#generation = generation;
+    this.#confirmed = this.#end ? { status: 'failed', error: this.#end } : { status: 'loading' };
+    this.#snapshot = this.#confirmed;
+    this.#pending = 0;
   }
 
   #show(snapshot: Snapshot): void {

@@ -2,9 +2,9 @@ import {
   backoff,
   DecoraftError,
   getErrorMessage,
+  hasCode,
   isOutOfService,
   NO_BYTES,
-  onAbort,
   sleep,
   type Wait,
 } from '../../base/index.js';
@@ -22,7 +22,7 @@ import {
   MAX_BATCH_CALLS,
   MAX_LIVE_ARGUMENT_BYTES,
 } from '../../protocol/index.js';
-import { decodeValue, encodeValue, methodId } from '../../rpc/index.js';
+import { methodId } from '../../rpc/index.js';
 import type { CallArguments } from '../connection/contracts.js';
 import {
   addOperationNames,
@@ -38,10 +38,8 @@ import {
 import type { Route } from '../connection/nodes.js';
 import type { CallOptions } from '../connection/options.js';
 import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
-import { type LiveSink, LiveStore, type RunningQuery } from './live-query.js';
+import type { LiveSink, RunningQuery } from './live-query.js';
 
-/** How many queries without a subscriber keep their last value. */
-const MAX_IDLE = 1_000;
 /** The pause before a query that has exceeded a quota is sent again. */
 const REFUSED_RETRY_MS = 2_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
@@ -60,25 +58,10 @@ interface Watch {
   received?: Uint8Array;
 }
 
-/** Passes a call through the interceptors, and then to `start`. */
-export type Intercept = (
-  call: MachineCall,
-  options: CallOptions,
-  start: (call: MachineCall, options: CallOptions) => void,
-) => Promise<unknown>;
-
-/** Starts a query, with one {@link LiveStream.watch} or several. */
-type Open = (sink: LiveSink, call: MachineCall, options: CallOptions) => RunningQuery;
-
 /** Runs all live queries of a connection over one stream, and moves them to another node when it ends. */
 export class LiveStream {
   readonly #caller: GroupCallContext;
   readonly #router: KeyRouter<LiveStream>;
-  readonly #open: Open;
-  readonly #active = new Map<string, LiveStore>();
-  /** The oldest first. */
-  readonly #idle = new Map<string, LiveStore>();
-  readonly #signalIds = new WeakMap<AbortSignal, number>();
   readonly #sent = new Map<number, Watch>();
   readonly #unsent = new Set<Watch>();
   /** Sent queries that exceeded a quota, the oldest first. The node does not keep them. */
@@ -90,10 +73,9 @@ export class LiveStream {
   #failures = 0;
   #wake: (() => void) | undefined;
 
-  constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>, open: Open) {
+  constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>) {
     this.#caller = caller;
     this.#router = router;
-    this.#open = open;
   }
 
   waits(): readonly Wait[] {
@@ -101,66 +83,11 @@ export class LiveStream {
     return [{ what: 'a node that serves live queries', details: this.#caller.nodes.describe() }];
   }
 
-  /** Returns the store of an equal call, or a new one. */
-  get(call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
-    const { consistency, metadata, readToken, signal } = options;
-    if (signal && !this.#signalIds.has(signal)) this.#signalIds.set(signal, ++this.#lastId);
-    const signalId = signal && this.#signalIds.get(signal);
-    const { args, contract, machine, name } = call;
-    const key = encodeValue([
-      machine,
-      name,
-      contract?.hash,
-      args,
-      consistency,
-      metadata,
-      readToken,
-      signalId,
-    ]).join();
-    // A copy, because the caller may change the arguments before the query starts.
-    return (
-      this.#active.get(key) ??
-      this.#idle.get(key) ??
-      this.#create(key, { ...call, args: decodeValue(encodeValue(args)) as unknown[] }, options, intercept)
-    );
-  }
-
   /** Starts a query in the group that holds its entity; without a key, in this group. */
   watch(sink: LiveSink, call: MachineCall, options: CallOptions): RunningQuery {
     const watch = this.#createWatch(sink, call, options);
     this.#request(watch);
     return { stop: () => watch.stream.#remove(watch), refresh: () => this.#request(watch) };
-  }
-
-  #create(key: string, call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
-    let running: RunningQuery | undefined;
-    /** A new array for each period with subscribers. */
-    let cleanUps: (() => void)[] = [];
-    const stop = (): void => {
-      for (const cleanUp of cleanUps) cleanUp();
-      cleanUps = [];
-      running?.stop();
-      running = undefined;
-      if (this.#active.get(key) === store) this.#active.delete(key);
-      if (this.#idle.set(key, store).size > MAX_IDLE) this.#idle.delete(this.#idle.keys().next().value!);
-    };
-    const end = (): void => {
-      stop();
-      store.end(new DecoraftError('Cancelled', 'the connection is closed, or the signal has aborted'));
-    };
-    const start = (): void => {
-      const signals = [this.#caller.ports.closed, options.signal];
-      if (signals.some((signal) => signal?.aborted)) return end();
-      this.#idle.delete(key);
-      this.#active.set(key, store);
-      const own = (cleanUps = signals.map((signal) => onAbort(signal, end)));
-      intercept(call, options, (...changed) => {
-        if (own === cleanUps) running ??= this.#open(store, ...changed);
-      }).catch((thrown: unknown) => own === cleanUps && fail(store, thrown));
-    };
-    const store: LiveStore = new LiveStore({ start, stop, refresh: () => running?.refresh() });
-    stop();
-    return store;
   }
 
   #createWatch(
@@ -213,6 +140,8 @@ export class LiveStream {
       for (const watch of this.#sent.values()) this.#request(watch);
       this.#removed = [];
       if (!failure) continue;
+      // A reset takes the queries away from this stream, so that they do not fail.
+      if (hasCode(failure, 'ClusterMismatch')) await this.#caller.verifyCluster();
       if (route) nodes.noteError(route.address, getErrorMessage(failure));
       if (route && isOutOfService(failure))
         nodes.noteOutOfService(route.address, DecoraftError.from(failure));

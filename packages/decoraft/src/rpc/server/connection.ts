@@ -335,7 +335,7 @@ export class ServerConnection implements ConnectionEvents {
     else if (!this.#hasEnded) this.#sendHello(visitor);
   }
 
-  #sendHello({ caller, expiresAtMs }: Visitor): void {
+  #sendHello({ caller, expiresAtMs }: Visitor, principalId?: string): void {
     this.#isAuthenticating = false;
     const { clock, limits } = this.#scope;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
@@ -343,12 +343,12 @@ export class ServerConnection implements ConnectionEvents {
     writeHello(
       this.#batcher,
       { ...limits, maxMessageBytes: this.#maxMessageBytes, maxStreams },
-      { expiresInMs, timeMs: clock.now() },
+      { expiresInMs, principalId, timeMs: clock.now() },
     );
     this.#batcher.flush();
   }
 
-  #open({ maxMessageBytes }: Hello, visitor: Visitor): void {
+  #open({ maxMessageBytes, readsPrincipal }: Hello, visitor: Visitor): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#visitor = visitor;
@@ -369,7 +369,7 @@ export class ServerConnection implements ConnectionEvents {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    this.#sendHello(visitor);
+    this.#sendHello(visitor, readsPrincipal ? visitor.caller?.principal.id : undefined);
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 

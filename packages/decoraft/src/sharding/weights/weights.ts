@@ -36,7 +36,7 @@ export class WeightsWatcher {
     const weights = new WeightsWatcher();
     weights.#follower = await ResumingWatcher.open({
       subscribe: () => client.onWeightsChanged(),
-      load: async () => weights.#apply(await client.view()),
+      load: async () => weights.#load(await client.view()),
       apply: (view) => weights.#apply(view),
       onCancelled: () => void weights.close(),
     });
@@ -58,7 +58,12 @@ export class WeightsWatcher {
   }
 
   #apply(view: WeightsView): void {
-    if (this.#isClosed || view.version <= this.#view.version) return;
+    if (view.version > this.#view.version) this.#load(view);
+  }
+
+  /** Accepts any version, because a restored cluster may have gone back to an earlier one. */
+  #load(view: WeightsView): void {
+    if (this.#isClosed) return;
     this.#view = view;
     this.#listener?.();
   }
