@@ -113,13 +113,15 @@ async function hashMachines(replica: Replica): Promise<string> {
   return JSON.stringify(all.filter(({ machine }) => machine !== MASTER_MACHINE));
 }
 
-function findExcess({ entities, quotas, sessions, subscriptions }: Replica): string | undefined {
-  // Accepted work may fill twice a quota.
+function findExcess({ entities, quotas, semantics, sessions, subscriptions }: Replica): string | undefined {
+  // Accepted messages may take a user this far into debt. They store no idempotency keys.
+  const { lightMessage: overdraft, message } = semantics.quotas.stopsAt;
   const { count } = entities.stores.get(machineId(STASHES))!.status;
-  if (count > 2 * HOSTILE_QUOTAS.entities) return `${count} entities`;
+  if (count > overdraft * HOSTILE_QUOTAS.entities) return `${count} entities`;
   for (const holding of ['storedBytes', 'machineBytes', 'keyBytes', 'timers', 'messages'] as const) {
     const used = quotas.getUsed(HOSTILE.id, holding);
-    if (used > 2 * HOSTILE_QUOTAS[LIMITS[holding].setting]) return `${used} ${holding}`;
+    const factor = holding === 'keyBytes' ? message : overdraft;
+    if (used > factor * HOSTILE_QUOTAS[LIMITS[holding].setting]) return `${used} ${holding}`;
   }
   const own = sessions.ofPrincipal(HOSTILE.id);
   if (own.length > MAX_SESSIONS) return `${own.length} sessions`;
