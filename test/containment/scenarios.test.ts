@@ -60,12 +60,14 @@ describe('a call with a fault', () => {
     const { client, cluster } = world;
     const { messages } = cluster.node('a').groupStatus.node!.replica;
     const plan = (key: string) => cluster.during(call(client, 'books', key).run('plan', 0));
-    for (const key of ['0', '1', '2', '3']) await plan(key);
-    await cluster.until('the endless timers have failed', () => messages.status.failed === 4);
+    for (const key of ['0', '1', '2', '3', 'honest']) {
+      await plan(key);
+      await cluster.pass(200, 50);
+    }
+    await cluster.until('the last two have exceeded the short limit', () => messages.status.waiting === 2);
 
-    world.script.push({ needsMs: 300 }, { needsMs: 300 });
-    await plan('honest');
-    await cluster.pass(1_000, 50);
+    world.script.push({}, { needsMs: 300 });
+    await cluster.pass(7_000, 50);
     // The fourth timer has used its full limit in vain, so the next such try waits.
     expect(messages.status).toEqual({ pending: 1, waiting: 1, failed: 4 });
     await cluster.pass(4_000, 50);

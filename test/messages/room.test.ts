@@ -152,19 +152,20 @@ describe('a user in debt', () => {
     expect(log.read('r0')).toHaveLength(10);
   });
 
-  it('has timers that wait instead of their messages', () => {
+  it.each([
+    ['runs', 0],
+    ['fails at four times the quota', 1],
+  ])('delays another user for only seconds, and then its message %s', (_, failed) => {
     const log = new DepotLog();
-    const small = createUser({ storedBytes: 2_000 });
-    log.runBatch(
-      small,
-      Array.from({ length: 4 }, (_, at): Request => ['a', 'tellLater', at + 1, 2_400]),
-    );
-    for (let left = 4; left > 0; left--) {
-      log.clockMs += 1;
-      log.settle(small);
+    blockRoom(log);
+    if (failed > 0) log.run(EVE, 'room', 'tell', 'hub', 'plan', 2);
+    log.run(ADA, 'room', 'tell', 'hub', 'store', 1);
+    for (const waitMs of failed > 0 ? [2_000, 28_000] : [2_000]) {
+      log.clockMs += waitMs;
+      expect(log.replica.nextDueMs).toBe(log.clockMs);
+      log.settle(EVE);
     }
-    const { records } = log.replica.messages.list({ state: 'waiting' });
-    expect(records.map(({ kind }) => kind)).toEqual(['timer', 'timer']);
+    expect([log.read('hub'), log.status]).toEqual([[2, 1], { ...NONE, failed }]);
   });
 });
 
@@ -208,10 +209,6 @@ class Depot extends StateMachine {
     this.send(Depot, 'depots', key)[method](size);
   }
 
-  @cmd tellLater(delayMs: number, size: number): void {
-    this.schedule(delayMs, 'tell', 'history', 'store', size);
-  }
-
   @cmd purge(key: string): void {
     this.send(Depot, 'depots', key).remove();
   }
@@ -242,7 +239,6 @@ cmd store(size: number, load?: string): void
 cmd plan(count: number): void
 cmd publish(readers: number, bytes?: number): void
 cmd tell(key: string, method: string, size: number): void
-cmd tellLater(delayMs: number, size: number): void
 cmd purge(key: string): void
 cmd defer(method: string, size: number, bytes?: number): void
 cmd drop(timer: number): void

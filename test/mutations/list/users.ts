@@ -56,6 +56,13 @@ export const USERS: readonly Mutation[] = [
     replace: 'lightMessage: 2',
   },
   {
+    name: 'debts: a user stops the messages of others forever',
+    test: 'test/messages/room.test.ts',
+    file: 'packages/decoraft/src/state-machine/semantics/version-7.ts',
+    find: 'failsMs: 30_000',
+    replace: 'failsMs: Infinity',
+  },
+  {
     name: 'debts: other parts ignore them',
     test: 'test/security/backlogs.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',

@@ -1,3 +1,4 @@
+import type { TimerId } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
@@ -10,17 +11,22 @@ const QUOTAS = { entities: 7, timers: 4, messages: 60, workMs: 20 };
 /** Each sends its messages to the next. */
 const RING = ['r0', 'r1', 'r2', 'r3'];
 const BOXES = ['b0', 'b1', 'b2', 'b3', 'b4', 'b5'];
-/** Receive messages that schedule so many timers that they wait for the quota. */
+/** One for each user. Receive messages that schedule so many timers that they wait for the quota. */
 const SHELVES = ['s0', 's1'];
 const LIFE_MS = 1_000;
 
 const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
 
-/** Some messages of the ring schedule so many timers that they wait for the quota of their user. */
+/** Some messages of the ring schedule timers, and so wait for the quota of their user. */
 class SharedHoard extends Hoard {
+  private timerIds: TimerId[] = [];
+
   override receive(number: number): void {
     super.receive(number);
-    if (number % 16 === 0) for (let left = 5; left > 0; left--) this.schedule(300, 'clear');
+    if (number % 8 !== 0) return;
+    // With more timers, a message could exceed even the highest debt, and fail.
+    for (const id of this.timerIds) this.cancel(id);
+    this.timerIds = [this.schedule(300, 'clear'), this.schedule(300, 'clear')];
   }
 }
 
@@ -34,11 +40,11 @@ export const quotas: Feature = {
     machines: { hoards: () => entities(SharedHoard) },
     security: { principals: [{ id: 'backend', roles: ['decoraft:admin'] }], access: { quotas: QUOTAS } },
     use({ random, sleep, spawn }) {
-      async function work(client: Cluster): Promise<void> {
+      async function work(client: Cluster, shelf: string): Promise<void> {
         const sender = choose(random, RING);
         const drawBox = () => call(client, 'hoards', choose(random, BOXES));
         const results = await Promise.allSettled([
-          drawBox().run('order', choose(random, SHELVES), choose(random, [3, 6])),
+          drawBox().run('order', shelf, choose(random, [3, 7])),
           call(client, 'hoards', sender).run('post', getNext(sender), choose(random, [1, 40, 70])),
           drawBox().run('addLater', choose(random, [0, 400, 1e9]), 'x', choose(random, [1, 5_000])),
           drawBox().run(choose(random, ['clear', 'remove'])),
@@ -49,8 +55,12 @@ export const quotas: Feature = {
       }
       return {
         async round() {
-          const token = JSON.stringify({ id: choose(random, USERS), roles: [] });
-          const user = spawn(work, { token, sessionTimeoutMs: 5_000 });
+          const id = choose(random, USERS);
+          const token = JSON.stringify({ id, roles: [] });
+          const user = spawn((client) => work(client, SHELVES[USERS.indexOf(id)]!), {
+            token,
+            sessionTimeoutMs: 5_000,
+          });
           await sleep(LIFE_MS);
           user.kill();
         },

@@ -5,13 +5,12 @@
  * has caused them. So accepted messages may take a user above its quotas, into *debt*, and the group refuses the
  * commands that would send more. With a quota of 10 MB:
  *
- * | Above | This stops                                                                                      |
- * | ----- | ----------------------------------------------------------------------------------------------- |
- * | 10 MB | The user's commands that add data, or send a message with data.                                 |
- * | 15 MB | Its commands that send a short message. Until then, such a message can delete data elsewhere.   |
- * | 20 MB | Its timers that add data, and its messages that add far more than they carry.                   |
- * | 25 MB | Its timers that send, and its commands whose receivers declare that they add nothing.           |
- * | 30 MB | Its light messages. All that could send one has stopped before, so they do not wait in practice. |
+ * - Above 10 MB, the user's commands are refused if they add data, or send a message with data.
+ * - Above 15 MB, they can no longer send a short message, which might have deleted data elsewhere.
+ * - Above 20 MB, its timers wait if they add data, and so do messages that add far more than they carry.
+ * - Above 25 MB, its commands cannot even send to a receiver that declares that it adds nothing.
+ * - Above 30 MB, all its messages wait if they add data. Only work that multiplies gets that far.
+ * - A message that delays other users only waits for seconds. Then it may fill 40 MB, or becomes a dead letter.
  */
 import type { Semantics } from '../semantics/versions.js';
 import { type Message, weighCall } from './messages/delivery.js';

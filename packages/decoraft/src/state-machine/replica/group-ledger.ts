@@ -63,6 +63,7 @@ interface Core extends ReplicaContext {
     readonly capacity: Capacity;
     readonly state: MessageState;
     readonly running: Message | undefined;
+    readonly isOverdue: boolean;
   };
 }
 
@@ -209,9 +210,9 @@ export class GroupLedger {
     if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
     // A refusal would leave the session's locks taken. `findSessionDebt` limits the user's new sessions instead.
     if (cause === 'session-end') return undefined;
-    const { running } = this.#core.messages;
+    const { isOverdue, running } = this.#core.messages;
     const kind = running && isLight(running, { added, holding }, this.#rules) ? 'lightMessage' : cause;
-    const overdraft = this.#rules.stopsAt[cleanup ? 'cleanup' : kind];
+    const overdraft = this.#rules.stopsAt[cleanup || isOverdue ? 'cleanup' : kind];
     return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
   }
 
@@ -223,11 +224,10 @@ export class GroupLedger {
     return check('storedBytes') ?? check('machineBytes') ?? check('timers') ?? check('messages');
   }
 
-  /** Checks whether a user is so far above its limits that its command or timer must not start a chain of messages. */
+  /** Checks whether a user is so far above its limits that its command must not send a message. */
   findDebt({ cause, cleanup, principal }: Claimant, sending: Sending): Shortage | undefined {
     const { debts, messagesAboveQuota } = this.#rules;
-    const startsChain = cause === 'client' || (cause === 'timer' && debts !== undefined);
-    if (!principal?.quotas || !startsChain || cleanup) return undefined;
+    if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
     const hasFewMessages = sending.totalWeight + this.getUsed(principal.id, 'messages') <= messagesAboveQuota;
     if (!debts) {
       const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0));
@@ -241,7 +241,6 @@ export class GroupLedger {
     // The commands of one entry all run before their messages, so the data in those messages must count already.
     const pendingBytes = this.#core.messages.state.mailboxes.argumentBytesByUser.get(principal.id);
     const check = (holding: DebtHolding): Shortage | undefined => {
-      if (cause === 'timer') return this.#check(this.#createNeed(principal, holding, 0, harmless));
       const need = this.#createNeed(principal, holding, isSize(holding) ? pendingBytes : 0, ordinary);
       if (sending.addsData === false)
         return this.#checkAllParts(holding, { ...need, overdraft: harmless, room: null });

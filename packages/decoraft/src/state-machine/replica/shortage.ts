@@ -32,7 +32,7 @@ export type Need =
   /** Room for a dead letter, within this multiple of the limit. */
   | { readonly kind: 'dead-letter'; readonly maxFraction: number }
   /** A try with the full time limit, after the faults of other calls had shortened it. */
-  | { readonly kind: 'full-limit' }
+  | { readonly kind: 'full-limit'; readonly dueMs: number }
   /** The end of the background work that builds the indexes of the receiver's tables. */
   | { readonly kind: 'index' }
   /** Other code. `missing` is set if the command sends to a machine that the group has not activated. */

@@ -67,10 +67,12 @@ export const VERSION_6 = {
   messages: {
     /** Whether a message that waits for its user also stops the messages that its sender sends for other users. */
     keepsOrder: false,
-    /** While fewer mailboxes wait, a letter that has exceeded a shortened time limit gets a try with the full one. */
+    /** The ages at which a message that delays another user may fill more of a quota, and at which it fails. */
+    blocking: { overdueMs: Infinity, failsMs: Infinity },
+    /** The most mailboxes of one user that wait for a try with the full time limit. */
     maxWaitingForFullLimit: 0,
-    /** The pause of those tries after one of them has had a fault, in multiples of its time limit. */
-    fullLimitPauseFactor: 4,
+    /** The pause before such a try, which starts again when another try of that user has had a fault. */
+    fullLimitPauseMs: 5_000,
     /**
      * For each message that an entry has added, it may run this many more letters than other entries. Otherwise
      * clients could add messages faster than the group runs them.

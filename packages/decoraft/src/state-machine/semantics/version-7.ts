@@ -9,7 +9,12 @@ export const VERSION_7: typeof VERSION_6 = {
   version: 7,
   ownSnapshots: { maxTestedBytes: 16_384, isCorrectable: true },
   commands: { ...VERSION_6.commands, hasDigests: true },
-  messages: { ...VERSION_6.messages, keepsOrder: true, maxWaitingForFullLimit: 1_000 },
+  messages: {
+    ...VERSION_6.messages,
+    keepsOrder: true,
+    blocking: { overdueMs: 2_000, failsMs: 30_000 },
+    maxWaitingForFullLimit: 1_000,
+  },
   quotas: {
     ...VERSION_6.quotas,
     stopsAt: { ...VERSION_6.quotas.stopsAt, lightMessage: 3 },

@@ -71,16 +71,13 @@ export interface CallSupervisor {
 
 /** The error of a call that has failed for a fault. It has changed nothing. */
 export class CallFailed extends DecoraftError {
-  /** The time that the call had; 0 if it has not run. */
-  readonly limitMs: number;
   /** Whether the call may only have failed for the faults of other calls, and is safe to try again. */
   readonly mayBeInnocent: boolean;
 
   /** @param hasRun False if the verdict on an earlier call of the same culprit includes this call. */
   constructor(method: string, fault: Fault, hasRun = true) {
-    const { cause, hadShortLimit = false, hasEndedProcess, limitMs } = fault;
+    const { cause, hadShortLimit = false, hasEndedProcess } = fault;
     super('ResourceExhausted', describeFault(method, fault), { data: { method, resource: cause } });
-    this.limitMs = hasRun ? limitMs : 0;
     const isSafe = cause !== 'crash' && !hasEndedProcess;
     this.mayBeInnocent = isSafe && (!hasRun || (cause === 'time' && hadShortLimit));
   }

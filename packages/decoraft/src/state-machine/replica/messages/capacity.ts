@@ -222,7 +222,7 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
   readonly features: Pick<Features, 'onIntervention' | 'ownership' | 'pausedMachines' | 'sinks'>;
-  readonly messages: { readonly capacity: Capacity; readonly state: MessageState };
+  readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
   readonly tables: TableStores;
   readonly timers: Timers;
@@ -253,7 +253,7 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
     case 'dead-letter':
       return capacity.getDeadLetterFraction(message) < need.maxFraction;
     case 'full-limit':
-      return core.messages.state.fullLimitResumesMs === Infinity;
+      return need.dueMs <= core.time;
     case 'index':
       return !core.tables.isRewriting(machine, key);
     case 'release':

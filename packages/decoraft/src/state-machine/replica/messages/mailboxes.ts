@@ -51,6 +51,9 @@ export class Mailbox implements Backlog {
   /** The reason why the first letter cannot run, for operators. Replicas do not compare it. */
   reason: MessageError | undefined;
 
+  /** The number of letters of each user, in a mailbox that is set aside. */
+  countByUser: Ledger | undefined;
+
   get first(): Letter {
     return this.firstEntry.item;
   }
@@ -69,6 +72,12 @@ export class Mailbox implements Backlog {
 
   get isWaiting(): boolean {
     return this.place?.kind === 'waiting';
+  }
+
+  /** Whether the first letter is set aside for its user, and a letter of another caller is queued after it. */
+  get blocksOthers(): boolean {
+    const user = getUser(this.first.message.principal);
+    return user !== undefined && this.countByUser !== undefined && this.countByUser.get(user) < this.count;
   }
 
   /** Whether this is the mailbox that takes the messages of all senders. */
@@ -348,6 +357,10 @@ export class Mailboxes {
     if (timer !== undefined && !message.principal?.quotas)
       this.#timerCountsWithoutUser.set(machine, this.countTimersWithoutUser(machine) + change);
     if (aside) this.#asideCount += change;
+    if (aside && message.principal?.quotas) {
+      mailbox.countByUser ??= new Ledger();
+      mailbox.countByUser.add(message.principal.id, change);
+    }
     countCall(this.byUser[getKind(message)], message, change);
     if (timer === undefined && message.principal?.quotas)
       this.argumentBytesByUser.add(message.principal.id, change * message.args.length);

@@ -35,8 +35,8 @@ export class MessageState {
   lastChain = 0;
   /** The number of waiting mailboxes that have been checked in vain since the group last changed. */
   checkedCount = 0;
-  /** The log time at which the tries with the full time limit continue; Infinity if they are not paused. */
-  fullLimitResumesMs = Infinity;
+  /** The log time at which the waiting mailboxes are checked again, even if the group has not changed. */
+  recheckMs = Infinity;
   readonly mailboxes = new Mailboxes();
   /** The messages and timers whose command has thrown, by ID. */
   readonly deadLetters = new Map<number, StoppedLetter>();
@@ -52,7 +52,7 @@ export class MessageState {
     state.lastId = reader.u53();
     state.lastChain = reader.u53();
     state.checkedCount = reader.u53();
-    if (reader.remaining > 0) state.fullLimitResumesMs = reader.f64();
+    if (reader.remaining > 0) state.recheckMs = reader.f64();
     reader.end();
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
@@ -90,7 +90,7 @@ export class MessageState {
       yield* writeChunks(CHUNK.needs, stopped, (writer, { need }) => writer.text(JSON.stringify(need)));
     }
     const head = new ByteWriter().u53(this.lastId).u53(this.lastChain).u53(this.checkedCount);
-    if (this.fullLimitResumesMs < Infinity) head.f64(this.fullLimitResumesMs);
+    if (this.recheckMs < Infinity) head.f64(this.recheckMs);
     return {
       head: head.finish(),
       chunks: writeLetters(),

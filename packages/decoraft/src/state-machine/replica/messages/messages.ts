@@ -87,6 +87,14 @@ export interface MessageStatus {
   readonly failed: number;
 }
 
+/** The ways in which an attempt after a wait differs from the first. */
+interface Privileges {
+  /** See `UserCall.hasFullLimit`. */
+  readonly hasFullLimit?: boolean;
+  /** See {@link Messages.isOverdue}. */
+  readonly isOverdue?: boolean;
+}
+
 interface Core extends Resources {
   /** See `CommandRunner.deliver`. */
   readonly commands: { deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome };
@@ -106,6 +114,8 @@ export class Messages implements Delivery {
   readonly capacity: Capacity;
   /** The replicated state. Only applying an entry or restoring a snapshot may change it. */
   state = new MessageState();
+  /** Whether the letter that runs has passed its deadline, and may take its user to the highest debt. */
+  isOverdue = false;
   readonly #core: Core;
   /** The message or timer whose command is running. */
   #running: Message | undefined;
@@ -248,8 +258,8 @@ export class Messages implements Delivery {
    * For the present time, it waits until its next tick, which slows down an endless chain.
    */
   get nextDueMs(): number {
-    const { checkedCount, fullLimitResumesMs, mailboxes } = this.state;
-    if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return fullLimitResumesMs;
+    const { checkedCount, mailboxes, recheckMs } = this.state;
+    if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return recheckMs;
     return this.#isBehind ? 0 : this.#core.time;
   }
 
@@ -290,8 +300,8 @@ export class Messages implements Delivery {
   *runPending(limit: number): PausableWork {
     const addedCount = this.#added.index === this.#core.visibleIndex ? this.#added.count : 0;
     this.#isBehind = false;
-    if (this.state.fullLimitResumesMs <= this.#core.time) {
-      this.state.fullLimitResumesMs = Infinity;
+    if (this.state.recheckMs <= this.#core.time) {
+      this.state.recheckMs = Infinity;
       this.noteChange();
     }
     if (this.state.mailboxes.waiting.size > 0) yield* this.#runWaiting(limit);
@@ -343,15 +353,42 @@ export class Messages implements Delivery {
       } else {
         state.mailboxes.wait(mailbox, mailbox.need);
         state.checkedCount += 1;
+        const dueMs = this.#getWaitEndMs(mailbox);
+        if (dueMs > this.#core.time) state.recheckMs = Math.min(state.recheckMs, dueMs);
       }
     }
     this.#isBehind = hasRun;
   }
 
-  #mayContinue({ first: { message }, isShared, need }: Mailbox): boolean {
+  /**
+   * Returns the log time at which the first letter reaches a stage. A user can keep its quota full forever, and must not stop
+   * the messages of others that way, such as the one that removes its access. So its message gets more room, and then fails.
+   */
+  #getDeadlineMs({ blocksOthers, first }: Mailbox, stage: keyof Semantics['messages']['blocking']): number {
+    return blocksOthers && !first.message.reply
+      ? first.message.timeMs + this.#rules.blocking[stage]
+      : Infinity;
+  }
+
+  /** Returns the log time at which a waiting mailbox gets another attempt, even if nothing has changed. */
+  #getWaitEndMs(mailbox: Mailbox): number {
+    const { need } = mailbox;
+    if (need.kind === 'full-limit') return need.dueMs;
+    if (need.kind !== 'quota') return Infinity;
+    const hadMostRoom = need.overdraft >= this.#core.semantics.quotas.stopsAt.cleanup;
+    return this.#getDeadlineMs(mailbox, hadMostRoom ? 'failsMs' : 'overdueMs');
+  }
+
+  #mayContinue(mailbox: Mailbox): boolean {
+    const {
+      first: { message },
+      isShared,
+      need,
+    } = mailbox;
     // The room may be gone again at the user's turn, so the mailbox keeps its need until then. A shared mailbox
     // cannot wait for a turn, because it has the messages of other users.
     if (!isShared && !this.#core.quotas.mayRun(message.principal, 'calls')) return false;
+    if (this.#getWaitEndMs(mailbox) <= this.#core.time) return true;
     return isMet(this.#core, need, message);
   }
 
@@ -369,13 +406,16 @@ export class Messages implements Delivery {
     }
     if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#holdFirst(mailbox);
     // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
-    const failure = this.#attempt(message, mailbox.isWaiting && mailbox.need.kind === 'full-limit');
+    const failure = this.#attempt(message, {
+      hasFullLimit: mailbox.isWaiting && mailbox.need.kind === 'full-limit',
+      isOverdue: this.#getDeadlineMs(mailbox, 'overdueMs') <= this.#core.time,
+    });
     if (failure) this.#handleFailure(mailbox, failure);
     else mailboxes.shift(mailbox);
   }
 
   /** Runs the command of a letter, and sends its reply. Returns `undefined` if that has finished the letter. */
-  #attempt(message: Message, hasFullLimit = false): DeliveryFailure | undefined {
+  #attempt(message: Message, privileges: Privileges = {}): DeliveryFailure | undefined {
     const { machines } = this.#core;
     // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
@@ -388,7 +428,7 @@ export class Messages implements Delivery {
     const hasRoom = usedFraction < maxFraction;
     if (usesReserve && !hasRoom) return waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
 
-    const outcome = this.#deliver(message, hasFullLimit);
+    const outcome = this.#deliver(message, privileges);
 
     if (outcome.kind === 'succeeded') {
       if (!message.reply?.isDeferred) this.#reply(message, 'value', outcome.result);
@@ -396,11 +436,8 @@ export class Messages implements Delivery {
     }
     if (outcome.kind === 'transient') return outcome;
     if (outcome.kind === 'failed' && outcome.thrown instanceof CallFailed) {
-      const { limitMs, mayBeInnocent } = outcome.thrown;
-      // Thousands of letters may have the same bug. The pause leaves most of the time to clients.
-      if (hasFullLimit)
-        this.state.fullLimitResumesMs = this.#core.time + this.#rules.fullLimitPauseFactor * limitMs;
-      if (mayBeInnocent && this.#deservesFullLimit(message)) return waitFor({ kind: 'full-limit' }, NO_TIME);
+      const need = this.#planSecondTry(message, outcome.thrown, privileges);
+      if (need) return waitFor(need, NO_TIME);
     }
     const fitsLater = outcome.kind === 'no-room' && !outcome.shortage.isTooLarge;
     if (fitsLater && !risksDeadlock(message, outcome.shortage.need)) return outcome;
@@ -417,27 +454,42 @@ export class Messages implements Delivery {
     return hasRoom || fitsLater ? outcome : waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
   }
 
-  /** A letter may be honest, unless the same command has failed for the same user and entity before. */
-  #deservesFullLimit({ key, machine, operation, principal }: Message): boolean {
-    const { deadLetters, mailboxes } = this.state;
-    if (mailboxes.waiting.size >= this.#rules.maxWaitingForFullLimit) return false;
+  /** Returns the need of a letter that has had a fault, if it gets another try with the full time limit. */
+  #planSecondTry(message: Message, failure: CallFailed, { hasFullLimit }: Privileges): Need | undefined {
+    if (!hasFullLimit && !failure.mayBeInnocent) return undefined;
+    const { mailboxes } = this.state;
+    const user = getUser(message.principal);
+    const ofUser = mailboxes.waiting
+      .toArray()
+      .filter(({ first, need }) => need.kind === 'full-limit' && getUser(first.message.principal) === user);
+    const need = { kind: 'full-limit', dueMs: this.#core.time + this.#rules.fullLimitPauseMs } as const;
+    // Thousands of letters may have the same bug. The pause leaves most of the time to clients.
+    if (hasFullLimit) for (const mailbox of ofUser) mailboxes.wait(mailbox, need);
+    const hasRoom = ofUser.length < this.#rules.maxWaitingForFullLimit;
+    return failure.mayBeInnocent && hasRoom && !this.#hasFailedBefore(message) ? need : undefined;
+  }
+
+  /** Whether the same command has a dead letter for the same user and entity. */
+  #hasFailedBefore({ key, machine, operation, principal }: Message): boolean {
     const user = getUser(principal);
-    if (user === undefined && key === undefined) return true;
+    if (user === undefined && key === undefined) return false;
     const isAlike = ({ message }: Letter): boolean =>
       message.machine === machine &&
       message.operation === operation &&
       message.key === key &&
       getUser(message.principal) === user;
-    return ![...deadLetters.values()].some(isAlike);
+    return [...this.state.deadLetters.values()].some(isAlike);
   }
 
-  #deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome {
+  #deliver(message: Message, { hasFullLimit = false, isOverdue = false }: Privileges): DeliveryOutcome {
     const { commands, quotas } = this.#core;
     this.#running = message;
+    this.isOverdue = isOverdue;
     try {
       return quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message, hasFullLimit));
     } finally {
       this.#running = undefined;
+      this.isOverdue = false;
     }
   }
 
@@ -462,10 +514,12 @@ export class Messages implements Delivery {
     const letter = mailbox.first;
     const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
     const shortage = failure.kind === 'no-room' ? failure.shortage : undefined;
+    const hasMissedDeadline =
+      shortage?.need.kind === 'quota' && this.#getDeadlineMs(mailbox, 'failsMs') <= this.#core.time;
     if (shortage?.need.kind === 'quota' && this.#mayHaveOldQuotas(letter.message)) {
       // The turn of the user is an entry with its current quotas, which decide whether the letter runs, waits or fails.
       this.#holdFirst(mailbox);
-    } else if (shortage && !shortage.isTooLarge) {
+    } else if (shortage && !shortage.isTooLarge && !hasMissedDeadline) {
       this.#waitFor(shortage.need, mailbox, error);
     } else if (failure.kind === 'transient') {
       const isRewriting = this.#core.tables.isRewriting(letter.message.machine, letter.message.key);
