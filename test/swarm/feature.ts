@@ -109,8 +109,8 @@ export class Caller extends MachineClient {
     return this.query(name, [], 'linearizable');
   }
 
-  listen(name: string, listener: (value: unknown) => void): Promise<Unsubscribe> {
-    return this.subscribe(name, [], listener) as Promise<Unsubscribe>;
+  listen(name: string, listener: (value: unknown) => void, ...args: unknown[]): Promise<Unsubscribe> {
+    return this.subscribe(name, args, listener) as Promise<Unsubscribe>;
   }
 }
 

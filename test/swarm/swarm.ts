@@ -9,6 +9,7 @@
  * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
  * - `containment/`: calls that run out of time or memory on single nodes.
  * - `fresh-replicas.ts`, `raft/`: the checks of every run. `overlaps.ts` counts which features met.
+ * - `refounding.ts`: all disks are emptied while the clients live.
  */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
@@ -37,6 +38,7 @@ import { loyaltyFacts } from './raft/loyalty-facts.js';
 import { quorumFacts } from './raft/quorum-facts.js';
 import { readFacts } from './raft/read-facts.js';
 import { storeFacts } from './raft/store-facts.js';
+import { checkRefounding } from './refounding.js';
 import { Books } from './wallets/books.js';
 
 const STEP_MS = 100;
@@ -104,6 +106,7 @@ export class Swarm {
     this.#extension = this.#createExtension();
     this.#fresh = new FreshReplicas(draws);
     this.#mode = draws.sometimes('development', 0.15) ? 'development' : 'production';
+    draws.sometimes('refoundings', 0.15, [1, 2]);
     draws.assertFocusUsed();
   }
 
@@ -133,6 +136,7 @@ export class Swarm {
           audit: this.#auditRestored,
           listVerdicts: this.#fresh.listVerdicts,
         });
+      await checkRefounding(this.#options, this.#draws.get('refoundings'));
     } catch (thrown) {
       if (thrown instanceof SimulationFailed) ({ report } = thrown);
       if (!report) throw thrown;
