@@ -23,6 +23,7 @@ const EXPENSE = 'guide/workflows.md: Budget, Expense';
 /** The samples that another file attacks, with the title of that test. */
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'guide/users.md: wallets.ts': [PACKED, 'wallets.ts'],
+  'guide/users.md: act-as.ts': [PACKED, 'act-as.ts'],
   'reference/security.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
     '../../packages/decoraft/test/rpc/security.test.ts',

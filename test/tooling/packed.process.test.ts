@@ -233,6 +233,7 @@ it.each([
   'chat.ts',
   'carts.ts',
   'wallets.ts',
+  'act-as.ts',
   'failed-move.ts',
   'list-orders.ts',
   'expenses.ts',

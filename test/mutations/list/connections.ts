@@ -3,6 +3,55 @@ import type { Mutation } from '../mutation.js';
 /** Dead hosts and lost connections. Each mutation removes the fix of a bug that a seed once found. */
 export const CONNECTIONS: readonly Mutation[] = [
   {
+    name: 'actAs: any user may act as another',
+    test: 'test/access/act-as.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/security/access.ts',
+    find: 'identity.principal.roles.some(isTrusted)',
+    replace: 'identity.principal.roles.some(isTrusted) || true',
+  },
+  {
+    name: 'actAs: a backend gains a role',
+    test: 'test/access/act-as.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/security/access.ts',
+    find: '(role) => !roles.includes(role)',
+    replace: '() => false',
+  },
+  {
+    name: 'actAs: a revoked user keeps its streams',
+    test: 'test/access/act-as.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/server/connection.ts',
+    find: '    else this.#dispatcher?.stopRevokedStreams();\n',
+    replace: '',
+  },
+  {
+    name: 'actAs: users share a live query',
+    test: 'test/access/act-as.slow.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-cache.ts',
+    find: '      encodeUser(options),\n',
+    replace: '      encodeUser({}),\n',
+  },
+  {
+    name: 'actAs: a user does not wait for its quota of work',
+    test: 'test/access/act-as.crowd.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/server/dispatcher.ts',
+    find: 'pass.isActing ? pass.account?.whenReady()',
+    replace: 'pass.isActing ? undefined',
+  },
+  {
+    name: 'actAs: large results close the connection of all users',
+    test: 'test/access/act-as.crowd.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/server/connection.ts',
+    find: 'USERS_BUFFER_SHARE = 0.75',
+    replace: 'USERS_BUFFER_SHARE = Infinity',
+  },
+  {
+    name: 'actAs: idle users keep their sessions',
+    test: 'test/access/act-as.crowd.slow.test.ts',
+    file: 'packages/decoraft/src/client/user-epochs.ts',
+    find: '      void user.epoch.close();\n',
+    replace: '',
+  },
+  {
     name: 'a closing server keeps a connection that was being established',
     test: 'packages/decoraft/test/rpc/rpc-server.test.ts',
     title: 'a connection that opens while the server closes',

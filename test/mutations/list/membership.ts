@@ -148,6 +148,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a new cluster has the ID of the earlier one',
+    focus: 'refoundings',
     test: 'test/membership/refounding.test.ts',
     file: 'packages/decoraft/src/host/members/bootstrap.ts',
     find: 'hashList(disks.map(String).toSorted())',

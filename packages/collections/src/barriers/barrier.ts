@@ -83,7 +83,7 @@ export class Barrier {
     this.#barriers = new BarriersClient(cluster, machine, options);
     this.#cleanUp = new BarriersClient(cluster, machine, withoutSignal(options));
     this.#signal = options.signal;
-    this.#sessions = getWaiterSessions(cluster, machine, BarriersClient, 'onNotice');
+    this.#sessions = getWaiterSessions(cluster, machine, BarriersClient, 'onNotice', options);
   }
 
   /**

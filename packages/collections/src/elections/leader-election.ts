@@ -84,7 +84,7 @@ export class LeaderElection {
     this.#elections = new ElectionsClient(cluster, machine, options);
     this.#cleanUp = new ElectionsClient(cluster, machine, withoutSignal(options));
     this.#signal = options?.signal;
-    this.#sessions = getWaiterSessions(cluster, machine, ElectionsClient, 'onElected');
+    this.#sessions = getWaiterSessions(cluster, machine, ElectionsClient, 'onElected', options);
   }
 
   /**

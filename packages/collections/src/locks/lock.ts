@@ -99,7 +99,7 @@ export class Lock {
     this.name = this.#names.join(', ');
     this.#locks = new LocksClient(cluster, machine, withoutSignal(options));
     this.#options = options ?? {};
-    this.#sessions = getWaiterSessions(cluster, machine, LocksClient, 'onGranted');
+    this.#sessions = getWaiterSessions(cluster, machine, LocksClient, 'onGranted', options);
   }
 
   /**

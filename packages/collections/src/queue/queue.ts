@@ -186,7 +186,7 @@ export class Queue<Item = Data> {
     this.name = name;
     this.#queues = new QueuesClient(cluster, machine, options);
     this.#receiver = new QueuesClient(cluster, machine, withoutSignal(options));
-    this.#sessions = getWaiterSessions(cluster, machine, QueuesClient, 'onDelivered');
+    this.#sessions = getWaiterSessions(cluster, machine, QueuesClient, 'onDelivered', options);
   }
 
   /**

@@ -83,7 +83,7 @@ export class Semaphore {
     this.#semaphores = new SemaphoresClient(cluster, machine, options);
     this.#cleanUp = new SemaphoresClient(cluster, machine, withoutSignal(options));
     this.#signal = options.signal;
-    this.#sessions = getWaiterSessions(cluster, machine, SemaphoresClient, 'onGranted');
+    this.#sessions = getWaiterSessions(cluster, machine, SemaphoresClient, 'onGranted', options);
   }
 
   /**

@@ -337,6 +337,7 @@ const sessionsByCluster = new WeakMap<Cluster, Map<string, unknown>>();
  * Returns the waiter sessions that all callers of this connection and machine share.
  *
  * @param event The client's method that subscribes to the notices of a waiter.
+ * @throws DecoraftError `InvalidArgument` for the option `actAs`.
  */
 export function getWaiterSessions<Notice extends WaiterNotice, Event extends string>(
   cluster: Cluster,
@@ -346,7 +347,12 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
     machine: string,
   ) => Omit<WaiterService<Notice>, 'listen'> & Record<NoInfer<Event>, WaiterService<Notice>['listen']>,
   event: Event,
+  options: CallOptions = {},
 ): WaiterSessions<Notice> {
+  if ('actAs' in options) {
+    const message = `${machine}: all callers share the session of the connection; remove the option actAs`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
   const byKey = sessionsByCluster.get(cluster) ?? new Map<string, unknown>();
   sessionsByCluster.set(cluster, byKey);
   // A client of another class must get the machine's error, not its sessions.

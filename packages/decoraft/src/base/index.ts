@@ -102,6 +102,7 @@ export {
   type StoredQuotas,
   type UserRoom,
   type RequestedCall,
+  PRINCIPAL_METADATA,
   toPrincipal,
   toRoles,
   withoutQuotas,

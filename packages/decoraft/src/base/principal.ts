@@ -71,6 +71,13 @@ export const BACKEND_ROLE = 'decoraft:backend';
 /** Whether an ID or a role belongs to the cluster, not to the application. */
 export const isReserved = (name: string): boolean => name.startsWith('decoraft:');
 
+/**
+ * The key of the metadata that names the principal of a call, as JSON: from a node that forwards the call, or
+ * from a backend that acts as its user. Both use one key, because a node of rc.2 refuses this one from a backend.
+ * It would ignore a new key, and run the call with the backend's rights.
+ */
+export const PRINCIPAL_METADATA = 'decoraft-principal';
+
 /** Every log entry and every forwarded call contains a principal. */
 const MAX_PRINCIPAL_CHARACTERS = 1_024;
 

@@ -11,6 +11,7 @@ import {
   onAbort,
   type PendingWait,
   PendingWaits,
+  type Principal,
   type Random,
   rejectOnAbort,
   type Resolvers,
@@ -48,7 +49,7 @@ import {
 import { LastSeenIndex } from './connection/last-seen-index.js';
 import type { Login } from './connection/login.js';
 import { MemberRefresher, NodeRouter } from './connection/nodes.js';
-import { type CallOptions, checkCallOptions, isSignal } from './connection/options.js';
+import { addUser, type CallOptions, checkCallOptions, encodeUser, isSignal } from './connection/options.js';
 import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
 import { Epoch, type EpochOptions } from './epoch.js';
@@ -61,7 +62,7 @@ import {
 } from './events/subscription.js';
 import type { GroupClient } from './group-client.js';
 import { LiveCache } from './reads/live-cache.js';
-import type { LiveQuery } from './reads/live-query.js';
+import type { LiveQuery, LiveSink, RunningQuery } from './reads/live-query.js';
 import {
   type RemoteService,
   remoteService,
@@ -70,6 +71,7 @@ import {
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
+import { UserEpochs } from './user-epochs.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {
@@ -123,8 +125,6 @@ export interface ClusterInfo {
   readonly waiting: readonly PendingWait[];
 }
 
-/** How long `close` waits for the cluster to close the session. */
-const CLOSE_TIMEOUT_MS = 2_000;
 const REPORT_WAITS_MS = 1_000;
 
 /** Starts a call in the epoch to which it belongs. */
@@ -182,6 +182,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #login: Login | undefined;
   readonly #epochOptions: Omit<EpochOptions, 'seen'>;
   #epoch: Epoch;
+  readonly #users: UserEpochs;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
   readonly #calls: CallTracker;
@@ -234,6 +235,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       onNewCluster: (cluster) => this.#switchCluster(cluster),
     };
     this.#epoch = new Epoch({ ...this.#epochOptions, seen: new LastSeenIndex(service, readToken) });
+    this.#users = new UserEpochs(clock, (user) => this.#createUserEpoch(user));
     this.#login = parts.login;
     if (parts.login) this.#followLogin(parts.login);
     const refresh = async (): Promise<void> => {
@@ -353,9 +355,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#run(createRequest('command', call, options), (request, resolvers) => {
+    return this.#run(createRequest('command', call, options), (request, resolvers, { root }) => {
       const sent = withArguments(call, request);
-      this.root.find(sent).commands.command(sent, request.options, resolvers);
+      root.find(sent).commands.command(sent, request.options, resolvers);
     });
   }
 
@@ -364,8 +366,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     call: MachineCall,
     options: CallOptions & { readonly consistency?: Consistency } = {},
   ): Promise<unknown> {
-    return this.#run(createRequest('query', call, options), (request, resolvers) =>
-      this.root.query(withArguments(call, request), request.options, resolvers),
+    return this.#run(createRequest('query', call, options), (request, resolvers, { root }) =>
+      root.query(withArguments(call, request), request.options, resolvers),
     );
   }
 
@@ -373,12 +375,14 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
     checkCallOptions(options);
     const { seen } = this.#epoch;
+    // The query may start later, and must keep its user even if the caller reuses that object.
+    if (options.actAs) options = { ...options, actAs: JSON.parse(encodeUser(options)!) as Principal };
     return this.#live.get(call, options, (own, start) =>
       this.#run(createRequest('live', own, options), (request, resolvers, epoch) => {
         // A query that starts again in another cluster cannot wait for an index of the former one.
         const { readToken: _readToken, ...withoutToken } = request.options;
         const given = epoch.seen === seen ? request.options : withoutToken;
-        resolvers.resolve(start((sink) => epoch.root.watch(sink, withArguments(own, request), given)));
+        resolvers.resolve(start((sink) => this.#watch(epoch, sink, withArguments(own, request), given)));
       }),
     );
   }
@@ -500,11 +504,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   async #close(): Promise<void> {
     this.#calls.close();
     this.#closing.abort();
-    for (const { events } of this.root.all) events.close();
     this.#memberRefresher.stop();
     this.#waitsTimer?.cancel();
-    const ended = this.root.commands.closeSession(CLOSE_TIMEOUT_MS).catch(() => undefined);
-    await Promise.all([ended, this.#groups.close()]);
+    const ended = [this.#epoch, ...this.#users.takeAll()].map((epoch) => epoch.close());
+    await Promise.all([...ended, this.#groups.close()]);
     this.#closePool();
     this.#monitor.become('closed');
   }
@@ -533,6 +536,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   #replaceEpoch(reset: Reset, seen: LastSeenIndex): void {
     this.#live.invalidate();
     this.#endedSession = this.#epoch.end(reset);
+    for (const epoch of this.#users.takeAll()) epoch.end(reset);
     this.#calls.interrupt(reset.error);
     this.#epoch = new Epoch({ ...this.#epochOptions, seen, isExpired: this.root.commands.isExpired });
   }
@@ -570,7 +574,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     if (epoch.seen.checkCluster(info)) await epoch.verifyCluster();
     this.#epoch.seen.note({ cluster: info.cluster, index: 0 });
     const members = info.members.map((member) => member.address);
-    for (const { nodes } of this.root.all) nodes.noteMembers(members);
+    this.#nodes.noteMembers(members);
     if (this.#keepsStandbys) this.#nodes.connectStandbys(members);
     return toClusterInfo(info);
   }
@@ -582,9 +586,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const subscription = new ClientSubscription(this.root.events);
     const register = async (): Promise<unknown> => {
       checkCallOptions(options);
-      return this.#run(createRequest('subscription', call, others), (request, resolvers) => {
+      return this.#run(createRequest('subscription', call, others), (request, resolvers, { root, user }) => {
+        if (user !== undefined) void subscription.ended.then(this.#users.lease(user).release);
         const sent = withArguments(call, request);
-        const registering = this.root.find(sent).events.register(subscription, sent, request.options);
+        const registering = root.find(sent).events.register(subscription, sent, request.options);
         settleWith(resolvers, rejectOnAbort(registering, signal));
       });
     };
@@ -593,16 +598,54 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     return subscription;
   }
 
+  #watch({ root, user }: Epoch, sink: LiveSink, call: MachineCall, options: CallOptions): RunningQuery {
+    const running = root.watch(sink, call, options);
+    if (user === undefined) return running;
+    const { release } = this.#users.lease(user);
+    const stop = (): void => {
+      running.stop();
+      release();
+    };
+    return { stop, refresh: () => running.refresh() };
+  }
+
+  /** All users share the read position, so each reads what any call of this connection has written. */
+  #createUserEpoch(user: string): Epoch {
+    const { seen } = this.#epoch;
+    return new Epoch({
+      ...this.#epochOptions,
+      user,
+      seen,
+      onSessionExpired: 'renew',
+      onExpired: () => undefined,
+    });
+  }
+
+  /** Makes `start` act as a user. */
+  #startAs(user: string, start: StartCall): StartCall {
+    return (request, resolvers) => {
+      // An interceptor may have delayed the call.
+      this.#closing.signal.throwIfAborted();
+      const lease = this.#users.lease(user);
+      const result = new Promise((resolve, reject) => start(request, { resolve, reject }, lease.epoch));
+      settleWith(resolvers, result.finally(lease.release));
+    };
+  }
+
   /** Runs a user's call. */
   #run(request: ClientRequest, start: StartCall): Promise<unknown> {
     const { kind, method, options, target } = request;
     // Service methods may run for any length of time: not listed in `waiting`.
-    const what = kind === 'service' || kind === 'stream' ? '' : `${target}.${method}`;
+    const isService = kind === 'service' || kind === 'stream';
+    const what = isService ? '' : `${target}.${method}`;
     const begin = (call: PendingCall): void => {
+      const user = encodeUser(options);
+      let send = start;
+      if (user !== undefined) send = isService ? callServiceAs(user, start) : this.#startAs(user, start);
       // A live query need not wait, because a reset starts it again.
       const held = kind === 'live' ? undefined : this.#login?.heldCalls;
-      if (held) this.#calls.hold(call, options, held, () => this.#intercept(request, call, start));
-      else this.#intercept(request, call, start);
+      if (held) this.#calls.hold(call, options, held, () => this.#intercept(request, call, send));
+      else this.#intercept(request, call, send);
     };
     return this.#calls.run(options, begin, what, kind);
   }
@@ -615,7 +658,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       return start(request, resolvers, epoch);
     }
     const handle: ClientHandler = (changed) => {
-      if (changed.options !== request.options) checkCallOptions(changed.options);
+      if (changed.options !== request.options) checkChangedOptions(request.options, changed.options);
       return new Promise((resolve, reject) => {
         this.#assertUsable(epoch);
         start(changed, { resolve, reject }, epoch);
@@ -631,10 +674,30 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   #guarded<Result>(options: CallOptions, work: () => Promise<Result>): Promise<Result> {
     return this.#calls.run(options, (resolvers) => {
+      if (options.actAs)
+        throw new DecoraftError('InvalidArgument', 'actAs only applies to machines and services; remove it');
       this.#assertUsable(this.#epoch);
       settleWith(resolvers, work());
     }) as Promise<Result>;
   }
+}
+
+/** Makes `start` act as a user. The call of a service has no session or batch, so it needs no epoch of its own. */
+function callServiceAs(user: string, start: StartCall): StartCall {
+  return (request, resolvers, epoch) => {
+    const options = { ...request.options, metadata: addUser(user, request.options.metadata)! };
+    start({ ...request, options }, resolvers, epoch);
+  };
+}
+
+/** The user of a call is fixed before its interceptors run, because equal live queries of one user are shared. */
+function checkChangedOptions(original: CallOptions, changed: CallOptions): void {
+  checkCallOptions(changed);
+  if (!changed.actAs || encodeUser(changed) === encodeUser(original)) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    'an interceptor cannot set actAs; pass it to the generated client',
+  );
 }
 
 /** Returns the call with the arguments that an interceptor may have replaced. */

@@ -21,6 +21,7 @@ import {
   type ConnectionLimits,
   type Dialer,
   resolveLimits,
+  toSharedLimits,
 } from '../rpc/index.js';
 import { Cluster } from './cluster.js';
 import { DEFAULT_WINDOW, type PendingLimits, WINDOW } from './commands/in-flight-window.js';
@@ -147,7 +148,8 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
     random,
     backoff: RECONNECT_BACKOFF,
     transport: parsed.transport,
-    limits,
+    // A node lowers these limits unless this client is a backend.
+    limits: toSharedLimits(limits),
     secret,
     opener: login,
     tls,

@@ -9,6 +9,8 @@ import { ATTEMPT_TIMEOUT_MS } from './connection/retry.js';
 import { GroupClient, type GroupClientOptions } from './group-client.js';
 
 const INFO = methodId(GROUP_METHOD.info);
+/** How long `close` waits for the cluster to close the session. */
+const CLOSE_TIMEOUT_MS = 2_000;
 
 export interface EpochOptions extends Omit<GroupClientOptions, 'ended' | 'verifyCluster'> {
   readonly onNewCluster: (cluster: number) => void;
@@ -24,6 +26,8 @@ export interface EpochOptions extends Omit<GroupClientOptions, 'ended' | 'verify
 export class Epoch {
   readonly root: GroupClient;
   readonly seen: LastSeenIndex;
+  /** See `GroupCallContext.user`. */
+  readonly user: string | undefined;
   /** The reason of {@link ended}. Every call reads it, and a field is faster than a signal. */
   error: DecoraftError | undefined;
   readonly #options: EpochOptions;
@@ -35,8 +39,9 @@ export class Epoch {
   constructor(options: EpochOptions) {
     this.#options = options;
     this.seen = options.seen;
+    this.user = options.user;
     const removeListener = onAbort(options.ports.closed, () => this.#stopped.abort());
-    onAbort(this.ended, removeListener);
+    onAbort(this.#stopped.signal, removeListener);
     this.root = new GroupClient({
       ...options,
       ports: { ...options.ports, closed: this.#stopped.signal },
@@ -71,6 +76,13 @@ export class Epoch {
     this.#stopped.abort();
     for (const { events } of all) events.close();
     return session === undefined ? undefined : { session, error };
+  }
+
+  /** Stops all work, and closes the session. Never rejects. */
+  async close(): Promise<void> {
+    this.#stopped.abort();
+    for (const { events } of this.root.all) events.close();
+    await this.root.commands.closeSession(CLOSE_TIMEOUT_MS).catch(() => undefined);
   }
 
   async fetchInfo(address: string | undefined, options: CallOptions): Promise<GroupInfo> {

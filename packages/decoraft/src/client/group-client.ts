@@ -195,7 +195,13 @@ export class GroupClient {
     if (known) return known.client;
     const service = serviceId(groupServiceName(child.group));
     const seen = this.#path[0]!.#options.seen.ofDescendant(service);
-    const options = { ...this.#options, nodes: this.nodes.fork(), service, seen, onNewCluster: undefined };
+    const options = {
+      ...this.#options,
+      nodes: this.nodes.fork(child.group),
+      service,
+      seen,
+      onNewCluster: undefined,
+    };
     const client = new GroupClient(options, this.#path);
     const pending = this.#path.flatMap(({ commands }) => commands.pending);
     client.commands.holdUntil(

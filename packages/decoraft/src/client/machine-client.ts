@@ -62,8 +62,11 @@ export function findCluster(method: (...args: never[]) => unknown): Cluster | un
   return client instanceof MachineClient ? describeCall(client, operation!).cluster : undefined;
 }
 
-/** Returns the connection of a client, and its call of an operation without arguments. */
-export let describeCall: (client: MachineClient, name: string) => { cluster: Cluster; call: MachineCall };
+/** Returns the connection and options of a client, and its call of an operation without arguments. */
+export let describeCall: (
+  client: MachineClient,
+  name: string,
+) => { cluster: Cluster; call: MachineCall; options: CallOptions };
 
 /**
  * The base class of generated clients. Their methods are bound, so `boards.move` can be passed as a function.
@@ -80,7 +83,11 @@ export abstract class MachineClient {
   #live: object | undefined;
 
   static {
-    describeCall = (client, name) => ({ cluster: client.cluster, call: client.#call(name, []) });
+    describeCall = (client, name) => ({
+      cluster: client.cluster,
+      call: client.#call(name, []),
+      options: client.options,
+    });
   }
 
   /**

@@ -119,7 +119,8 @@ export class NamedSubscription<
       if (found?.call.contract?.operation.kind === 'sub') return found;
       throw refuse(`${event} is not a @sub of ${client.constructor.name}`);
     });
-    const { call, cluster } = described[0]!;
+    const { call, cluster, options } = described[0]!;
+    if (options.actAs) throw refuse('it has the events of all users; pass a client without actAs');
     if (call.args.length > 0)
       throw refuse('it covers all entities; pass the result of entities(…), without get(…)');
     this.name = name;

@@ -35,6 +35,7 @@ export {
   defaultLimits,
   resolveLimits,
   type RpcLimits,
+  toSharedLimits,
 } from './limits.js';
 export { memoryNetwork, type MemoryNetwork } from './memory-transport.js';
 export { openChannel } from './open-channel.js';

@@ -101,11 +101,16 @@ export const defaultLimits: RpcLimits = {
 export const MAX_BATCH_BYTES = 262_144;
 
 /**
- * Returns `maxStreams` for a connection. An authenticated node may open more streams, because it forwards
- * the streams of its clients. Each counts towards the quota of its client.
+ * Returns the limits for the connection of an authenticated node or backend. It carries the requests of many
+ * users, and a few of them must not fill it. Each request counts towards the quota of its user.
  */
-export function getMaxStreams({ maxServerCalls, maxStreams }: RpcLimits, isNode: boolean): number {
-  return isNode ? Math.max(maxStreams, maxServerCalls) : maxStreams;
+export function toSharedLimits(limits: RpcLimits): RpcLimits {
+  const { maxInFlightCalls, maxServerCalls, maxStreams } = limits;
+  return {
+    ...limits,
+    maxInFlightCalls: Math.max(maxInFlightCalls, maxServerCalls),
+    maxStreams: Math.max(maxStreams, maxServerCalls),
+  };
 }
 
 const LIMIT = is.integer(1, MAX_INT32);

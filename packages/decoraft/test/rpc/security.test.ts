@@ -463,7 +463,7 @@ describe('hostile clients', () => {
     const metadata = { 'decoraft-principal': JSON.stringify({ id: 'ada', roles: ['decoraft:admin'] }) };
     await expect(
       who(open((await serve()).address, { token: await tokenFor('eve'), metadata })),
-    ).rejects.toThrow('only nodes forward calls');
+    ).rejects.toThrow('may not act as another user');
   });
 
   it('need a default role, and exactly true from authorize', async () => {

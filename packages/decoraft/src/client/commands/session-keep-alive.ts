@@ -10,7 +10,7 @@ import {
 import { methodId } from '../../rpc/index.js';
 import { describeTimeLimit, type GroupCallContext } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
+import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
 import { isSilence } from '../connection/retry.js';
 import { SessionDoubt } from './session-doubt.js';
 
@@ -170,7 +170,7 @@ export class SessionKeepAlive {
     if (this.#isClosed) return false;
     const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
     const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
-    const metadata = this.#options.seen.sessionMetadata;
+    const metadata = addUser(this.#options.user, this.#options.seen.sessionMetadata);
     const options = {
       timeoutMs: HEARTBEAT_TIMEOUT_MS,
       maxTimeoutMs: Infinity,

@@ -65,6 +65,8 @@ export interface GroupCallContext {
   readonly ports: RetryPorts;
   readonly seen: LastSeenIndex;
   readonly contracts: ContractNegotiator;
+  /** The user as whom a backend acts, for `addUser`. Every request must name it. */
+  readonly user?: string | undefined;
   /** Aborts at a reset. No request may follow, because the channels then belong to another user or cluster. */
   readonly ended: AbortSignal;
   /** Resets the connection if all connected nodes belong to another cluster than before. Never rejects. */
@@ -131,14 +133,14 @@ export async function awaitRoute(
 
 /** Calls the group's service on one node. Failures are recorded and influence the next route. */
 export async function callGroup(
-  { ended, nodes, ports, service, verifyCluster }: GroupCallContext,
+  { ended, nodes, ports, service, user, verifyCluster }: GroupCallContext,
   route: Route,
   method: number,
   payload: Uint8Array,
   attempt: RetryAttempt,
 ): Promise<BatchResponse> {
   ended.throwIfAborted();
-  const options = getRequestOptions(ports, attempt);
+  const options = getRequestOptions(ports, attempt, user);
   try {
     return decodeResponse(await route.channel.call(service, method, payload, options));
   } catch (thrown) {
@@ -150,7 +152,9 @@ export async function callGroup(
     if (isTransient(thrown) && !isOverloaded(thrown)) nodes.doubtLeader(route.address);
     if (error.code === 'DeadlineExceeded') {
       nodes.noteSilent(route.address);
-      if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) nodes.doubtConnection(route);
+      // The quota of one user may have delayed the response, while the connection serves the others.
+      const mayBeDead = user === undefined || route.channel.isSilent;
+      if (mayBeDead && options.timeoutMs >= ATTEMPT_TIMEOUT_MS) nodes.doubtConnection(route);
     }
     if (getDetail(thrown, 'isCutOff') === true) nodes.noteSilent(route.address);
     nodes.noteLeader(error.leaderAddress);

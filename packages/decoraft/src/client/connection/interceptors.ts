@@ -29,7 +29,7 @@ export type ClientHandler = (request: ClientRequest) => Promise<unknown>;
  * Wraps every call of a connection, like middleware: receives the next handler and returns a replacement. The
  * replacement may call `next` any number of times, change `args`, `source` and `options`, and return another
  * result or throw another error. Changes to `kind`, `target` and `method` are ignored. The first interceptor
- * of a list is the outermost.
+ * of a list is the outermost. A call keeps its option `actAs`; setting another fails with `InvalidArgument`.
  *
  * Requests that the client makes on its own (session, heartbeats, event stream) are not intercepted; set
  * their metadata in `connect`.

@@ -59,6 +59,7 @@ export class NodeRouter {
    * time.
    */
   readonly #outOfServiceUntilMs = new Map<string, number>();
+  readonly #forks = new Map<string, NodeRouter>();
   /** Members learned from the cluster, used when no configured address responds. */
   #learned: ReadonlySet<string> = new Set();
   /** Reconnected at each refresh of the members, so calls during a fail-over need not dial the failed one. */
@@ -83,12 +84,15 @@ export class NodeRouter {
     this.#onLeader = onLeader;
   }
 
-  /** Returns a router for another group, which any of the same nodes serves. */
-  fork(): NodeRouter {
+  /** Returns the router for another group, which any of the same nodes serves. */
+  fork(group: string): NodeRouter {
+    const known = this.#forks.get(group);
+    if (known) return known;
     const other = new NodeRouter(this.#configured, this.#pool, this.#clock);
     other.#learned = this.#learned;
     other.#standbys = this.#standbys;
     other.#isBehindProxy = this.#isBehindProxy;
+    this.#forks.set(group, other);
     return other;
   }
 
@@ -110,6 +114,7 @@ export class NodeRouter {
 
   /** Records the current members, to be used when all configured addresses are gone. */
   noteMembers(addresses: readonly string[]): void {
+    for (const fork of this.#forks.values()) fork.noteMembers(addresses);
     this.#isBehindProxy &&= !this.#configured.some((url) => addresses.includes(toBareAddress(url)));
     if (this.#isBehindProxy) return;
     this.#learned = new Set(

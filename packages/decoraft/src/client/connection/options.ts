@@ -1,4 +1,4 @@
-import { DecoraftError, isWellFormed, MAX_INT32 } from '../../base/index.js';
+import { DecoraftError, isWellFormed, MAX_INT32, PRINCIPAL_METADATA } from '../../base/index.js';
 import type { Consistency } from '../../protocol/index.js';
 
 /**
@@ -72,6 +72,25 @@ export interface CallOptions {
    * `connect` key by key.
    */
   readonly metadata?: Metadata;
+  /**
+   * For backends: makes the call as this user, with the user's access rules, quotas and ownership. The user has
+   * only the given roles, by default none.
+   *
+   * The call rejects with `PermissionDenied` unless the connection has the secret, the role `decoraft:admin`, or
+   * `decoraft:backend` and all of these roles. It rejects with `Unauthenticated` for a revoked user, and with
+   * `InvalidArgument` if this option is present but `undefined`, or the nodes have no authentication.
+   */
+  readonly actAs?: { readonly id: string; readonly roles?: readonly string[] };
+}
+
+/** Returns the user of `actAs` as the nodes receive it; `undefined` without that option. */
+export function encodeUser({ actAs }: CallOptions): string | undefined {
+  return actAs && JSON.stringify({ id: actAs.id, roles: actAs.roles ?? [] });
+}
+
+/** Adds the result of {@link encodeUser} to the metadata of a request. */
+export function addUser(user: string | undefined, metadata?: Metadata): Metadata | undefined {
+  return user === undefined ? metadata : { ...metadata, [PRINCIPAL_METADATA]: user };
 }
 
 export const DEFAULT_TIMEOUT_MS = 10_000;
@@ -82,6 +101,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set<keyof CallOptions>([
   'timeoutMs',
   'signal',
   'metadata',
+  'actAs',
 ]);
 
 /**
@@ -102,6 +122,9 @@ function findProblem(options: CallOptions): string | undefined {
   for (const name in options) {
     if (!OPTION_NAMES.has(name)) return `unknown option ${name}; use ${[...OPTION_NAMES].join(', ')}`;
   }
+  // A missing login must not get the rights of the backend.
+  if ('actAs' in options && typeof options.actAs?.id !== 'string')
+    return `actAs must be a user such as { id: 'ada' }, but its id is ${typeof options.actAs?.id}`;
   const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   if (signal !== undefined && !isSignal(signal)) return `signal must be an AbortSignal, got ${typeof signal}`;
   if (typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= MAX_INT32) return undefined;

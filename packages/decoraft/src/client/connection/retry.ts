@@ -9,7 +9,7 @@ import {
   type Random,
   retry,
 } from '../../base/index.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS, type Metadata } from './options.js';
+import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS, type Metadata } from './options.js';
 
 /**
  * Returns the delay before retrying an overloaded server: 0.5 to 1.5 times its hint, so that clients rejected
@@ -152,8 +152,9 @@ export function retryCall<Result>(
 /**
  * Returns the options for a request of this attempt. Time spent on connecting counts towards the deadline.
  */
-export function getRequestOptions({ clock }: RetryPorts, attempt: RetryAttempt) {
-  const { deadlineMs = Infinity, metadata, signal, timeoutMs } = attempt;
+export function getRequestOptions({ clock }: RetryPorts, attempt: RetryAttempt, user: string | undefined) {
+  const { deadlineMs = Infinity, signal, timeoutMs } = attempt;
+  const metadata = addUser(user, attempt.metadata);
   const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
   const maxTimeoutMs = deadlineMs === Infinity ? undefined : leftMs;
   const isRepeatable = !attempt.outlastsSilence;

@@ -39,7 +39,7 @@ import {
   type KeyRouter,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
+import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
 import type { ClientSubscription, SubscriptionFeed } from './subscription.js';
 
 const EVENTS = methodId(GROUP_METHOD.events);
@@ -145,8 +145,8 @@ export class EventReader {
   }
 
   async #readOnce(session: SessionId, signal: AbortSignal, onItem: () => void): Promise<void> {
-    const { nodes, positions, seen, service, onRecord } = this.#options;
-    const options = { signal, metadata: seen.sessionMetadata, isRepeatable: true };
+    const { nodes, positions, seen, service, onRecord, user } = this.#options;
+    const options = { signal, metadata: addUser(user, seen.sessionMetadata), isRepeatable: true };
     const route = await nodes.toLeader(signal);
     const { address, channel, insteadOf } = route;
     const method = insteadOf === undefined ? EVENTS : RELAY_EVENTS;
@@ -250,8 +250,10 @@ export class EventDispatcher implements SubscriptionFeed {
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });
-    // Stream and heartbeat may both hang on a dead node.
-    options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
+    // Stream and heartbeat may both hang on a dead node. The users of a backend share its router, and wait for
+    // their next heartbeat.
+    if (options.user === undefined)
+      options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
     commands.onExpired(({ error }) => {
       this.#heartbeats.sessionEnded(error);
       this.#endAll(error);

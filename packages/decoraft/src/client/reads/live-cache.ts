@@ -1,7 +1,7 @@
 import { DecoraftError, onAbort } from '../../base/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { MachineCall } from '../connection/group-call.js';
-import type { CallOptions } from '../connection/options.js';
+import { type CallOptions, encodeUser } from '../connection/options.js';
 import { type LiveSink, LiveStore, type RunningQuery } from './live-query.js';
 
 /** How many queries without a subscriber keep their last value. */
@@ -45,6 +45,7 @@ export class LiveCache {
       metadata,
       readToken,
       signalId,
+      encodeUser(options),
     ]).join();
     // A copy, because the caller may change the arguments before the query starts.
     return (

@@ -36,7 +36,7 @@ import {
   type KeyRouter,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
-import type { CallOptions } from '../connection/options.js';
+import { addUser, type CallOptions } from '../connection/options.js';
 import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
 import type { LiveSink, RunningQuery } from './live-query.js';
 
@@ -163,6 +163,7 @@ export class LiveStream {
         let sending: Promise<void> | undefined;
         const items = route.channel.stream(this.#caller.service, methodId(GROUP_METHOD.live), NO_BYTES, {
           signal,
+          metadata: addUser(this.#caller.user),
           isRepeatable: true,
         });
         for await (const item of items) {
@@ -212,6 +213,7 @@ export class LiveStream {
       });
       const refused = await channel.call(service, methodId(GROUP_METHOD.watch), request, {
         signal,
+        metadata: addUser(this.#caller.user),
         timeoutMs: ATTEMPT_TIMEOUT_MS,
         maxTimeoutMs: Infinity,
       });

@@ -109,7 +109,7 @@ export class QueryExecutor {
     options: CallOptions = {},
     payload: Uint8Array = NO_BYTES,
   ): Promise<Uint8Array> {
-    const { nodes, ports, service } = this.#caller;
+    const { nodes, ports, service, user } = this.#caller;
     return retryCall(
       ports,
       options,
@@ -118,7 +118,7 @@ export class QueryExecutor {
         const routing = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
         const route = await awaitRoute(this.#caller, attempt, routing);
         try {
-          return await route.channel.call(service, method, payload, getRequestOptions(ports, attempt));
+          return await route.channel.call(service, method, payload, getRequestOptions(ports, attempt, user));
         } catch (thrown) {
           if (address !== undefined) throw thrown;
           if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);

@@ -1,4 +1,4 @@
-import { ADMIN_ROLE, type ThrottledLogger } from '../../base/index.js';
+import { ADMIN_ROLE, BACKEND_ROLE, type ThrottledLogger } from '../../base/index.js';
 import {
   type Access,
   assertSynchronous,
@@ -6,7 +6,11 @@ import {
   createRefusal,
   EVERY_USER,
   getErrorMessage,
+  getErrorMessageWithoutCode,
+  isReserved,
+  isTrusted,
   type Principal,
+  PRINCIPAL_METADATA,
   type RequestedCall,
   toPrincipal,
 } from '../../base/index.js';
@@ -14,8 +18,8 @@ import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
 import type { Account, Accounts } from './quotas.js';
 
-/** The metadata in which a node names the principal whose call it forwards. */
-const FORWARDED_FOR = 'decoraft-principal';
+/** The call that `authorize` sees when a backend acts as a user. */
+const ACT_AS: CallName = { kind: 'rpc', target: 'decoraft', method: 'actAs' };
 /** An estimate for both nodes. Otherwise a call that the leader refuses would cost its user nothing. */
 const FORWARD_WORK_MS = 0.2;
 
@@ -104,6 +108,8 @@ export class AuthenticatedCaller implements Caller {
   readonly principal: Principal;
   readonly node: string | undefined;
   readonly account: Account | undefined;
+  /** Whether this is a node or a backend, whose connection may carry the calls of other principals. */
+  readonly servesOthers: boolean;
   readonly #identity: Identity;
   readonly #scope: CallerScope;
 
@@ -111,6 +117,7 @@ export class AuthenticatedCaller implements Caller {
     this.principal = identity.principal;
     this.node = identity.node;
     this.account = scope.accounts?.get(identity.principal);
+    this.servesOthers = identity.principal.roles.some(isTrusted);
     this.#identity = identity;
     this.#scope = scope;
   }
@@ -160,15 +167,39 @@ export class AuthenticatedCaller implements Caller {
 
   toForwarded(metadata: Metadata): Metadata {
     this.account?.spend(FORWARD_WORK_MS);
-    return { ...metadata, [FORWARDED_FOR]: JSON.stringify(this.principal) };
+    return { ...metadata, [PRINCIPAL_METADATA]: JSON.stringify(this.principal) };
   }
 
-  /** Returns the original caller of a forwarded request, and this caller for all others. */
+  /** Returns the caller that a request names, and otherwise this one. Throws `PermissionDenied` or `InvalidArgument`. */
   resolve(metadata: Metadata): AuthenticatedCaller {
-    const forwarded = metadata[FORWARDED_FOR];
-    if (forwarded === undefined) return this;
-    if (this.node === undefined) this.refuse(`send the metadata ${FORWARDED_FOR}: only nodes forward calls`);
-    const principal = toPrincipal(JSON.parse(forwarded) as object);
+    const named = metadata[PRINCIPAL_METADATA];
+    if (named === undefined) return this;
+    if (!this.servesOthers)
+      this.refuse(`act as another user: that needs the secret or the role ${BACKEND_ROLE}`);
+    const principal = parsePrincipal(named);
+    if (this.node === undefined) this.#checkActing(principal);
     return new AuthenticatedCaller({ ...this.#identity, principal }, this.#scope);
+  }
+
+  /** A backend must gain no role by acting as a user, and must not escape `authorize`. */
+  #checkActing(user: Principal): void {
+    const action = `act as ${JSON.stringify(user.id)}`;
+    const reserved = [user.id, ...user.roles].find(isReserved);
+    if (reserved !== undefined)
+      this.refuse(`${action}: ${reserved} belongs to the cluster; name one of your users`);
+    const { roles } = this.principal;
+    if (roles.includes(ADMIN_ROLE)) return;
+    const missing = user.roles.find((role) => !roles.includes(role));
+    if (missing !== undefined)
+      this.refuse(`${action} with the role ${missing}; add that role to the backend's own token`);
+    this.checkAccess([BACKEND_ROLE], ACT_AS, () => [user]);
+  }
+}
+
+function parsePrincipal(json: string): Principal {
+  try {
+    return toPrincipal(JSON.parse(json) as object);
+  } catch (thrown) {
+    throw createRefusal('InvalidArgument', `actAs: ${getErrorMessageWithoutCode(thrown)}`);
   }
 }

@@ -72,10 +72,11 @@ export interface SecurityOptions extends AccessRules {
   /**
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and
    * fast. If it returns true or throws, the connection ends with its calls and event streams. The sessions of
-   * a revoked principal end within 30 s, whatever their timeout.
+   * a revoked principal end within 30 s, whatever their timeout. For a user as whom a backend acts, it is
+   * called for each request, and every second for each open stream.
    *
    * @param token Lets you revoke one token, or all that were issued before a time. `undefined` for a client
-   *   without a signed token, and for sessions, which outlive tokens.
+   *   without a signed token, for `actAs`, and for sessions, which outlive tokens.
    */
   readonly isRevoked?: ((principal: Principal, token: TokenInfo | undefined) => boolean) | undefined;
   /**
@@ -190,6 +191,11 @@ export class Authenticator {
 
   #findEnd({ expiresAtMs, principal, token }: Identity): string | undefined {
     if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
+    return this.findRevocation(principal, token);
+  }
+
+  /** Returns the reason why `isRevoked` locks a principal out, if it does. */
+  findRevocation(principal: Principal, token?: TokenInfo): string | undefined {
     const isRevoked = this.isRevoked(principal, token);
     if (isRevoked === undefined) return "isRevoked() failed; see the server's log";
     if (!isRevoked) return undefined;

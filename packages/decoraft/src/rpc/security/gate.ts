@@ -6,7 +6,7 @@
  *
  * 1. `Seats.take` seats a connection, as a stranger that a newer one may displace. Public routes end here.
  * 2. {@link Gate.identify} verifies its credentials and counts it. {@link Visitor.review} repeats the check.
- * 3. {@link Visitor.begin} counts a request; a forwarded one for its original caller.
+ * 3. {@link Visitor.begin} counts a request; one that a node or backend sends for a user, for that user.
  * 4. {@link Pass.admit} checks the permission, and only then reads the arguments, within the user's quotas.
  *
  * A request to a group is a batch. The group passes each call in it to `Caller.checkAccess`, as step 4 does.
@@ -19,9 +19,10 @@ import {
   getErrorMessageWithoutCode,
   InputLimit,
   limitInput,
+  PRINCIPAL_METADATA,
 } from '../../base/index.js';
 import { type Metadata, NO_METADATA } from '../channel.js';
-import type { RpcLimits } from '../limits.js';
+import { type RpcLimits, toSharedLimits } from '../limits.js';
 import type { AuthenticatedCaller, Identity } from './access.js';
 import type { Authenticator, Proof } from './authenticator.js';
 import type { Account, Accounts } from './quotas.js';
@@ -79,6 +80,8 @@ export class Gate {
 export class Visitor {
   /** `undefined` on a server without authentication. */
   readonly caller: AuthenticatedCaller | undefined;
+  /** The limits of this connection. */
+  readonly limits: RpcLimits;
   /** Must be called once, when the connection has closed. */
   readonly leave: () => void;
   readonly #gate: Gate;
@@ -93,6 +96,7 @@ export class Visitor {
     this.#proof = proof;
     this.#identity = identity;
     this.caller = identity && gate.authenticator!.createCaller(identity, proof.remoteAddress, gate.accounts);
+    this.limits = this.caller?.servesOthers ? toSharedLimits(gate.limits) : gate.limits;
     this.leave = gate.seats.claim(seat, this.caller?.account, isClient(this.caller));
     this.caller?.account?.spend(IDENTIFY_WORK_MS);
   }
@@ -119,11 +123,25 @@ export class Visitor {
     return this.#refusal ?? this.#gate.authenticator!.review(this.#identity, this.#proof.remoteAddress);
   }
 
-  /** Counts a request until {@link Pass.end}. @throws DecoraftError `Overloaded`, `PermissionDenied` */
+  /** Counts a request until {@link Pass.end}. @throws DecoraftError `Overloaded`, and the refusals of `actAs`. */
   begin(metadata: Metadata = NO_METADATA): Pass {
     const caller = this.caller?.resolve(metadata);
-    if (caller?.account && caller !== this.caller) assertReady(caller.account);
-    return new Pass(this.#gate, caller);
+    if (!caller && metadata[PRINCIPAL_METADATA] !== undefined) {
+      const message = 'actAs: this node has no authentication, so it checks no access rule';
+      throw createRefusal('InvalidArgument', `${message}; set DECORAFT_SECRET on all nodes`);
+    }
+    if (!caller || caller === this.caller) return new Pass(this.#gate, caller);
+    const isActing = caller.node === undefined;
+    // A forwarded request has already waited on the first node.
+    const refusal = isActing ? this.findRevocation(caller) : findWorkRefusal(caller.account, 0);
+    if (refusal) throw refusal;
+    return new Pass(this.#gate, caller, isActing);
+  }
+
+  /** Returns `Unauthenticated` if the user as whom this backend acts is revoked. */
+  findRevocation({ principal }: AuthenticatedCaller): DecoraftError | undefined {
+    const reason = this.#gate.authenticator!.findRevocation(principal);
+    return reason === undefined ? undefined : new DecoraftError('Unauthenticated', reason);
   }
 
   /** Finds an API key that was deleted, or has lost a role. */
@@ -151,12 +169,12 @@ function isClient(caller: AuthenticatedCaller | undefined): boolean {
   return caller !== undefined && caller.node === undefined;
 }
 
-/** Refuses a forwarded request of a user who must wait: the connection of a node cannot pause for one user. */
-function assertReady(account: Account): void {
-  const retryAfterMs = account.getDelayMs();
-  if (retryAfterMs === 0) return;
+/** Refuses the request of a user who must wait too long: a shared connection cannot pause for one user. */
+export function findWorkRefusal(account: Account | undefined, maxWaitMs: number): DecoraftError | undefined {
+  const retryAfterMs = account?.getDelayMs() ?? 0;
+  if (!account || retryAfterMs <= maxWaitMs) return undefined;
   const message = `${JSON.stringify(account.id)} has used its quota of work; retry in ${retryAfterMs} ms`;
-  throw new DecoraftError('Overloaded', message, { data: { quota: 'workMs', retryAfterMs } });
+  return new DecoraftError('Overloaded', message, { data: { quota: 'workMs', retryAfterMs } });
 }
 
 /** The permission to receive arguments. */
@@ -170,13 +188,16 @@ export interface Intake {
 export class Pass {
   readonly caller: AuthenticatedCaller | undefined;
   readonly account: Account | undefined;
+  /** Whether a backend acts as {@link caller}. The request is then paced on its own, not with its connection. */
+  readonly isActing: boolean;
   readonly #gate: Gate;
   #heldBytes = 0;
   #releaseSeat: (() => void) | undefined;
   #hasEnded = false;
 
-  constructor(gate: Gate, caller: AuthenticatedCaller | undefined) {
+  constructor(gate: Gate, caller: AuthenticatedCaller | undefined, isActing = false) {
     this.#gate = gate;
+    this.isActing = isActing;
     this.caller = caller;
     this.account = caller?.account;
     this.account?.acquire('calls');

@@ -18,7 +18,6 @@ import {
   type Frame,
   FRAME_OVERHEAD_BYTES,
   type FrameCounter,
-  type FrameSink,
   type Hello,
   readFrames,
   readHello,
@@ -28,7 +27,6 @@ import {
   writeHello,
   writePayload,
 } from '../frames.js';
-import { getMaxStreams } from '../limits.js';
 import { isPart, PartJoiner } from '../parts.js';
 import { Visitor } from '../security/gate.js';
 import type { Account } from '../security/quotas.js';
@@ -39,6 +37,10 @@ import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 /** Estimates of work that no handler measures: sockets and TLS. */
 const MESSAGE_WORK_MS = 0.05;
 const BYTE_WORK_MS = 10 / (1 << 20);
+
+/** The large results of a backend's users may fill this part of `maxBufferedBytes`. The rest is for small ones. */
+const USERS_BUFFER_SHARE = 0.75;
+const SMALL_RESULT_BYTES = 8_192;
 
 /** See `PartSender`. */
 const PART_WINDOW_BYTES = 131_072;
@@ -60,18 +62,28 @@ function toPublicError(thrown: unknown, fullName: string, logger: Logger): Decor
 export class ResponseWriter {
   /** For failures of handlers, which a caller can repeat. */
   readonly logger: Logger;
-  readonly #sink: FrameSink;
+  readonly #sink: FrameBatcher;
   readonly #maxPayloadBytes: number;
   readonly #account: Account | undefined;
   readonly #scope: ServerScope;
+  /** Above this number of unsent bytes, large results fail. */
+  #maxUnsentBytes = Infinity;
 
   /** @param maxMessageBytes Largest message that the client accepts. */
-  constructor(sink: FrameSink, maxMessageBytes: number, scope: ServerScope, account: Account | undefined) {
+  constructor(sink: FrameBatcher, maxMessageBytes: number, scope: ServerScope, account: Account | undefined) {
     this.logger = account?.logger ?? scope.failureLogger;
     this.#account = account;
     this.#sink = sink;
     this.#maxPayloadBytes = maxMessageBytes - FRAME_OVERHEAD_BYTES;
     this.#scope = scope;
+  }
+
+  /** Returns the writer for a user of this backend. Its results must not overflow the connection of all users. */
+  forUser(account: Account | undefined): ResponseWriter {
+    const maxMessageBytes = this.#maxPayloadBytes + FRAME_OVERHEAD_BYTES;
+    const writer = new ResponseWriter(this.#sink, maxMessageBytes, this.#scope, account);
+    writer.#maxUnsentBytes = USERS_BUFFER_SHARE * this.#scope.limits.maxBufferedBytes;
+    return writer;
   }
 
   /** Sends a payload. Throws if it is not a Uint8Array or too large for the client. */
@@ -85,6 +97,13 @@ export class ResponseWriter {
       );
     }
     this.#account?.spend(payload.length * BYTE_WORK_MS);
+    if (
+      payload.length > SMALL_RESULT_BYTES &&
+      this.#sink.bufferedBytes + payload.length > this.#maxUnsentBytes
+    ) {
+      const message = `the backend's connection has no room for a result of ${payload.length} bytes; retry later`;
+      throw new DecoraftError('Overloaded', message);
+    }
     writePayload(this.#sink, kind, requestId, payload);
   }
 
@@ -255,6 +274,7 @@ export class ServerConnection implements ConnectionEvents {
   review(): void {
     const reason = this.#hasEnded ? undefined : this.#visitor?.review();
     if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
+    else this.#dispatcher?.stopRevokedStreams();
   }
 
   /** Returns the whole message after its last part. */
@@ -335,14 +355,13 @@ export class ServerConnection implements ConnectionEvents {
     else if (!this.#hasEnded) this.#sendHello(visitor);
   }
 
-  #sendHello({ caller, expiresAtMs }: Visitor, principalId?: string): void {
+  #sendHello({ expiresAtMs, limits }: Visitor, principalId?: string): void {
     this.#isAuthenticating = false;
-    const { clock, limits } = this.#scope;
+    const { clock } = this.#scope;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
-    const maxStreams = getMaxStreams(limits, caller?.node !== undefined);
     writeHello(
       this.#batcher,
-      { ...limits, maxMessageBytes: this.#maxMessageBytes, maxStreams },
+      { ...limits, maxMessageBytes: this.#maxMessageBytes },
       { expiresInMs, principalId, timeMs: clock.now() },
     );
     this.#batcher.flush();

@@ -17,8 +17,8 @@ import {
 } from '../../base/index.js';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
-import { getMaxStreams, type RpcLimits } from '../limits.js';
-import type { Gate, Pass, Visitor } from '../security/gate.js';
+import type { RpcLimits } from '../limits.js';
+import { findWorkRefusal, type Gate, type Pass, type Visitor } from '../security/gate.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
 import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
 import type { ResponseWriter } from './connection.js';
@@ -31,6 +31,12 @@ import { type ActiveStream, IncomingRequestStreams, runStream, type StreamingMet
  * handlers may be this many times the limit for pending requests.
  */
 const RUNNING_PER_PENDING = 2;
+
+/**
+ * How long the request of a backend's user may wait for that user's quota of work. After a longer time, the
+ * client would suspect the node, which also serves its other users.
+ */
+const MAX_TURN_WAIT_MS = 2_000;
 
 export const SHUTTING_DOWN = 'the server is shutting down; retry on another one';
 
@@ -162,6 +168,14 @@ export class Dispatcher {
     }
   }
 
+  /** Ends the streams of revoked users as whom a backend acts. The connection stays open for the others. */
+  stopRevokedStreams(): void {
+    for (const [requestId, { call }] of this.#streams) {
+      const revocation = call.pass.isActing && this.#visitor.findRevocation(call.pass.caller!);
+      if (revocation) this.#fail(requestId, revocation);
+    }
+  }
+
   /** Aborts all requests without sending responses, because the connection has ended. */
   stop(reason: DecoraftError): void {
     this.#deadlines.stop();
@@ -175,30 +189,34 @@ export class Dispatcher {
     const { fullName } = registered;
     const method = this.#selectMethod(registered);
     if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
-    checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
+    checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#visitor.limits.maxInFlightCalls);
     const nowMs = this.#scope.clock.monotonicMs();
     const call = this.#createContext(frame, registered, nowMs);
     const release = this.#acquire(registered, call, payload.length, nowMs);
+    const responses = this.#getResponses(call);
     let result: Uint8Array | Promise<Uint8Array>;
     try {
-      result = this.#callHandler(registered, call, () => method.handle(payload, call));
+      result = this.#callHandler(registered, call, () =>
+        call.pass.isActing
+          ? this.#runInTurn(requestId, call, () => method.handle(payload, call))
+          : method.handle(payload, call),
+      );
     } catch (thrown) {
       release();
-      return this.#responses.fail(requestId, thrown, fullName);
+      return responses.fail(requestId, thrown, fullName);
     }
     if (result instanceof Uint8Array) {
       release();
-      return this.#responses.reply(requestId, result, fullName);
+      return responses.reply(requestId, result, fullName);
     }
     this.#calls.set(requestId, { call, fullName });
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
     // The closures live as long as the handler: they capture the number of bytes, not the payload itself.
     Promise.resolve(result).then(
-      (reply) =>
-        this.#settle(requestId, call, release, () => this.#responses.reply(requestId, reply, fullName)),
+      (reply) => this.#settle(requestId, call, release, () => responses.reply(requestId, reply, fullName)),
       (thrown: unknown) =>
-        this.#settle(requestId, call, release, () => this.#responses.fail(requestId, thrown, fullName)),
+        this.#settle(requestId, call, release, () => responses.fail(requestId, thrown, fullName)),
     );
   }
 
@@ -210,8 +228,7 @@ export class Dispatcher {
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
       throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
-    const { callerWindowBytes } = this.#scope.limits;
-    const maxStreams = getMaxStreams(this.#scope.limits, this.#visitor.caller?.node !== undefined);
+    const { callerWindowBytes, maxStreams } = this.#visitor.limits;
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
     const acceptsItems = method.kind !== 'stream';
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
@@ -237,19 +254,54 @@ export class Dispatcher {
     release: () => void,
   ): Promise<void> {
     const { requestId } = frame;
-    await runStream({
-      frame,
-      open,
-      method,
-      responses: this.#responses,
-      whenWritable: this.#whenWritable,
-      isPending: () => this.#streams.get(requestId) === open,
-    });
+    const { call } = open;
+    const run = (): Promise<void> =>
+      runStream({
+        frame,
+        open,
+        method,
+        responses: this.#getResponses(call),
+        whenWritable: () => this.#whenReady(call),
+        isPending: () => this.#streams.get(requestId) === open,
+      });
+    // A request that has ended before its turn needs no further response.
+    await (call.pass.isActing ? this.#runInTurn(requestId, call, run).catch(() => undefined) : run());
     open.items?.close();
     release();
     this.#streamCount -= 1;
     if (this.#streams.get(requestId) === open) this.#streams.delete(requestId);
     this.#maybeIdle();
+  }
+
+  /**
+   * Starts the request of a backend's user when that user's quota allows it. Meanwhile, the connection serves the
+   * others. Rejects if the request ends before that.
+   */
+  async #runInTurn<Result>(
+    requestId: number,
+    call: IncomingCall,
+    start: () => Result | Promise<Result>,
+  ): Promise<Result> {
+    const { clock } = this.#scope;
+    const untilMs = Math.min(call.deadlineMs, clock.monotonicMs() + MAX_TURN_WAIT_MS);
+    for (let ready = this.#whenReady(call); ready; ready = this.#whenReady(call)) {
+      await ready;
+      call.signal.throwIfAborted();
+      const refusal = findWorkRefusal(call.pass.account, Math.max(0, untilMs - clock.monotonicMs()));
+      if (!refusal) continue;
+      this.#responses.refuse(requestId, refusal);
+      this.#drop(requestId, refusal);
+      throw refusal;
+    }
+    return call.pass.measure(start);
+  }
+
+  #whenReady({ pass }: IncomingCall): Promise<void> | undefined {
+    return this.#whenWritable() ?? (pass.isActing ? pass.account?.whenReady() : undefined);
+  }
+
+  #getResponses({ pass }: IncomingCall): ResponseWriter {
+    return pass.isActing ? this.#responses.forUser(pass.account) : this.#responses;
   }
 
   #send(frame: RequestFrame): void {
@@ -300,7 +352,7 @@ export class Dispatcher {
     const { clock } = this.#scope;
     const { account, caller } = pass;
     const isForwarded = account && caller !== this.#visitor.caller;
-    // A forwarded request uses the share of its user, not that of the node's connection.
+    // A forwarded request uses the share of its user, not that of the node or backend.
     const limiter = isForwarded
       ? new ConnectionLimiter(this.#scope, this.#connection.id, account)
       : this.#limiter;
