@@ -41,3 +41,17 @@ it.each([[['bob']], [[undefined, 'bob']]])(
     expect(JSON.stringify(hook.results)).not.toMatch(/\bada\b/);
   },
 );
+
+it('useEvent repeats a subscription that a reset has interrupted, without an error', async () => {
+  const { cluster, link, notes, page, setUser } = await startSite('JWT');
+  const events: string[] = [];
+  link.losesResponses = true;
+  const hook = renderHook(() => useEvent(notes.onAdded, (text) => events.push(text)), undefined);
+  await cluster.pass(100);
+  link.losesResponses = false;
+  setUser('bob');
+  await cluster.during(page.refreshToken());
+  await cluster.during(notes.add('drums'));
+  await cluster.pass(200);
+  expect([events, hook.results.filter(Boolean)]).toEqual([['drums'], []]);
+});

@@ -50,13 +50,18 @@ class SharedEvent {
   #isStopped = false;
   /** Whether the last attempt has failed, and no other is running. */
   #hasFailed = false;
+  /** Whether the connection was reset since the last attempt began. */
+  #wasReset = false;
   readonly #removeResetListener: () => void;
 
   constructor(event: EventMethod, subscribe: Subscribe, forget: () => void) {
     this.#subscribe = subscribe;
     this.#forget = forget;
     // The next user may have the permission that the former one lacked.
-    this.#removeResetListener = onReset(event, () => this.#hasFailed && this.#start());
+    this.#removeResetListener = onReset(event, () => {
+      this.#wasReset = true;
+      if (this.#hasFailed) this.#start();
+    });
     this.#start();
   }
 
@@ -73,7 +78,9 @@ class SharedEvent {
   #start(): void {
     clearTimeout(this.#timer);
     this.#hasFailed = false;
+    this.#wasReset = false;
     this.#follow().catch((thrown: unknown) => {
+      if (this.#wasReset && !this.#isStopped) return this.#start();
       const error = DecoraftError.from(thrown);
       this.#hasFailed = true;
       this.#setError(error);

@@ -4,6 +4,7 @@ import {
   DeadlineTimer,
   DecoraftError,
   type ErrorCode,
+  getDetail,
   hasCode,
   onAbort,
   type Resolvers,
@@ -134,6 +135,9 @@ export class CommandExecutor {
 
   /** Handles the expiry of a session, as reported by the cluster. */
   expireSession(session: SessionId, error: DecoraftError): void {
+    // The reset must come first. Otherwise it would interrupt the calls that react to the expiry.
+    const cluster = getDetail(error, 'cluster');
+    if (typeof cluster === 'number') this.#options.onNewCluster?.(cluster);
     this.#sessions.expire(session, error);
   }
 
