@@ -181,7 +181,7 @@ export interface StateModel {
   readonly strayDerived: readonly StrayDerivedModel[];
 }
 
-export type HookName = 'snapshot' | 'restore' | 'restored' | 'sessionEnded';
+export type HookName = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'beforeErasure';
 
 export interface HookModel {
   readonly position: Position;

@@ -72,6 +72,7 @@ export const CHANGES: Readonly<Record<string, string>> = {
   'a default': machine('@cmd go(a = «1¦2»): void {}'),
   'an initial value': go('', 'x = «1¦2»;'),
   'a constructor': go('', 'constructor() { super(); this.n = «1¦2»; }'),
+  'a new cleanup': go('', '«¦beforeErasure() { this.n++; }»'),
   'a new hook': go('', '«¦sessionEnded() { this.n++; }»'),
   'a derived field': go('this.n = this.x', '@derived x = «1¦2»;'),
   'a field that becomes derived': go('', '«¦@derived» x = 1;'),

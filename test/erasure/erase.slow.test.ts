@@ -105,12 +105,13 @@ it('a backend erases entities and runs, which neither a retry nor a repair bring
   const record = new Uint8Array(node.raft.replica.entities.stores.get(machine)!.readRecord(MOVES)!);
   expect(await admin.erase(person)).toMatchObject({
     entities: [person],
-    messages: 2,
+    messages: 1,
+    sharedMessages: 1,
     events: 1,
     idempotencyKeys: 1,
   });
   await expect(echoOnce(backend, 'once', [MOVES, 'private', 'result'])).rejects.toThrow('were erased');
-  expect(town.findInState('private')).toEqual([]);
+  expect(town.findInState('private')).toEqual(['message']);
 
   await node.splitGroup('main');
   const { clusterId } = node.raft.groupStatus.node!.members;

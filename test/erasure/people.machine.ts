@@ -32,8 +32,8 @@ export class Person extends StateMachine {
     this.notes.set(`${text}-key`, `${text}-row`);
     this.notes.set('large', `${text}-blob`.padEnd(20_000));
     this.schedule(DAY_MS, 'refuse', `${text}-timer`);
-    this.send(Diary, 'diaries', 'nobody').refuse(`${text}-dead-letter`);
-    this.send(Diary, 'paused', 'nobody').refuse(`${text}-message`);
+    this.send(Person, 'people', this.key).refuse(`${text}-dead-letter`);
+    this.send(Person, 'paused', this.key).refuse(`${text}-message`);
     this.onStored().notify(`${text}-event`);
   }
 
@@ -50,7 +50,7 @@ export class Person extends StateMachine {
   }
 
   @cmd({ internal: true }) refuse(text: string): void {
-    throw new Error(text);
+    throw new Error(`${text}-error`);
   }
 
   @qry read(): [string, number] {
@@ -65,10 +65,6 @@ export class Diary extends StateMachine {
 
   @cmd write(line: string): void {
     this.lines.push(line);
-  }
-
-  @cmd({ internal: true }) refuse(text: string): void {
-    throw new Error(`${text}-error`);
   }
 
   @qry read(): string[] {

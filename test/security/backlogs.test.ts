@@ -157,7 +157,12 @@ test('an erasure removes the ID from the reports as soon as the queues are empty
   const findId = () =>
     tree.parts.map(({ replica }) => Buffer.from(replica.backlogs.section.save()!.head).includes(EVE.id));
   expect(findId()).toEqual([true, true]);
-  const targets = { principals: [EVE.id], entities: [], shared: [], fingerprints: [] };
+  const targets = {
+    principals: [EVE.id],
+    entities: [{ machine: machineId('stops'), key: FAR }],
+    shared: [],
+    fingerprints: [],
+  };
   tree.find(FAR).append({ kind: 'erase', ...targets, timeMs: 0, keepsParents: false, replyGraceMs: 0 });
   tree.find(FAR).deliver(tree.find(NEAR));
   expect(findId()).toEqual([false, false]);

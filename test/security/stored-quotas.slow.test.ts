@@ -159,7 +159,7 @@ describe('deferred work', () => {
     const [log, eve] = [new UserLog(), createUser('eve')];
     log.run(eve, ...count(50).map((key) => hoard(`${key}`, 'spin', 0, timers, messages)));
     for (const runs of [32, 64]) {
-      for (const key of count(5)) log.run(ADA, hoard(`${key}`, 'clear'));
+      for (const key of count(5)) log.run(ADA, hoard(`of-ada-${key}`, 'clear'));
       expect(log.payers).toEqual(Array(runs).fill('eve'));
       log.giveTurn(eve);
     }

@@ -47,7 +47,13 @@ const SERVICE_MEMBERS: ReadonlySet<string> = new Set(['methods', 'context', 'ign
 const SNAPSHOT_HOOKS: ReadonlySet<string> = new Set(['snapshot', 'restore', 'restored']);
 
 /** Protected members of `StateMachine`: subclasses cannot redefine them. */
-const MACHINE_MEMBERS: ReadonlySet<string> = new Set(['context', 'schedule', 'scheduleReserved', 'cancel']);
+const MACHINE_MEMBERS: ReadonlySet<string> = new Set([
+  'context',
+  'schedule',
+  'scheduleReserved',
+  'cancel',
+  'declareOwner',
+]);
 
 const OBJECT_MEMBERS: ReadonlySet<string> = new Set([
   'hasOwnProperty',
@@ -74,6 +80,7 @@ function getMachineReason(name: string): string | undefined {
   if (name === 'then') return '`await` would treat the client as a promise';
   if (SNAPSHOT_HOOKS.has(name)) return 'it is a hook for snapshots';
   if (name === 'migrate') return 'it is a hook for migrations';
+  if (name === 'beforeErasure') return 'it is a hook for erasures';
   if (name === 'sessionEnded') return 'it is a hook for ended sessions';
   if (MACHINE_MEMBERS.has(name)) return 'every machine has a member with this name';
   return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;

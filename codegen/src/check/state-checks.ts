@@ -71,20 +71,23 @@ const HOOK_FORMS: Readonly<Record<HookName, (hook: HookModel) => Omit<Message, '
           remedy: 'Rebuild the derived fields synchronously.',
         }
       : undefined,
-  sessionEnded: ({ isAsync, isGenerator }) =>
-    isAsync || isGenerator
-      ? {
-          message: 'must finish before it returns: every replica runs it at the same log entry',
-          remedy: 'Change the state synchronously. For asynchronous work, notify a client with an event.',
-        }
-      : undefined,
+  sessionEnded: checkCommandHook,
+  beforeErasure: checkCommandHook,
 };
+
+function checkCommandHook({ isAsync, isGenerator }: HookModel): Omit<Message, 'code'> | undefined {
+  if (!isAsync && !isGenerator) return undefined;
+  return {
+    message: 'must finish before it returns: every replica runs it at the same log entry',
+    remedy: 'Change the state synchronously. For asynchronous work, notify a client with an event.',
+  };
+}
 
 function checkHookForms(machine: string, { hooks }: StateModel): readonly Finding[] {
   return [...hooks].flatMap(([name, hook]): readonly Finding[] => {
     const message = HOOK_FORMS[name](hook);
     const subject = `${machine}.${name}`;
-    const code = name === 'sessionEnded' ? 'session-hook-form' : 'snapshot-form';
+    const code = HOOK_FORMS[name] === checkCommandHook ? 'session-hook-form' : 'snapshot-form';
     return message ? [{ code, position: hook.position, subject, ...message }] : [];
   });
 }

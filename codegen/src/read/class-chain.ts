@@ -124,7 +124,14 @@ export function getMemberName(node: ClassMemberTypes): string {
 }
 
 /** Hooks that Decoraft calls. They are never operations. */
-const HOOKS: ReadonlySet<string> = new Set(['migrate', 'restore', 'restored', 'sessionEnded', 'snapshot']);
+const HOOKS: ReadonlySet<string> = new Set([
+  'migrate',
+  'restore',
+  'restored',
+  'sessionEnded',
+  'beforeErasure',
+  'snapshot',
+]);
 
 /** Returns why a base class could not be read completely, for the nearest one concerned. */
 export function readBaseFault(

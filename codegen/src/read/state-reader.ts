@@ -41,7 +41,13 @@ export const NO_STATE: StateModel = {
   strayDerived: [],
 };
 
-const HOOKS: ReadonlySet<string> = new Set<HookName>(['snapshot', 'restore', 'restored', 'sessionEnded']);
+const HOOKS: ReadonlySet<string> = new Set<HookName>([
+  'snapshot',
+  'restore',
+  'restored',
+  'sessionEnded',
+  'beforeErasure',
+]);
 
 interface Owner {
   readonly machine: ClassDeclaration;

@@ -31,6 +31,7 @@ const RESERVED = new Set([
   'restore',
   'restored',
   'sessionEnded',
+  'beforeErasure',
   'snapshot',
 ]);
 

@@ -11,18 +11,17 @@ export const Diary: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '4373ac1ec914',
+    id: 'f0cc35932fa1',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
-      'command refuse': '8fce14d04c62',
       'command write': 'e039f02690d4',
       'field lines': '17b5f9153100',
       hooks: '769d79a75e0b',
     },
   },
   sources: {
-    '../people.machine.ts': 'ce9e2265',
+    '../people.machine.ts': '70c6fc73',
   },
 });
 export type Diary = Source;

@@ -5,6 +5,5 @@
 export const TABLE = `
 machine Diary
 cmd write(line: string): void
-internal cmd refuse(text: string): void
 qry read(): string[]
 `;

@@ -26,7 +26,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../people.machine.ts': 'ce9e2265',
+    '../people.machine.ts': '70c6fc73',
   },
 });
 export type Errand = Source;

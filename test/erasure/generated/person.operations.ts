@@ -12,14 +12,14 @@ export const Person: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '87083d4388ac',
+    id: 'cef784444391',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
       'command echo': '24a6a5092a0a',
       'command invite': '102e20e5a8f1',
-      'command refuse': 'cca7d8c3c661',
-      'command store': '074dfcee6637',
+      'command refuse': '8fce14d04c62',
+      'command store': '8a628c115fbd',
       'command welcome': '93ccfbdd26ad',
       'field notes': '29cf2b02460a',
       'field text': 'b133ce779030',
@@ -29,7 +29,7 @@ export const Person: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../people.machine.ts': 'ce9e2265',
+    '../people.machine.ts': '70c6fc73',
   },
 });
 export type Person = Source;

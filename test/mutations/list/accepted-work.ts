@@ -9,7 +9,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'a transient condition fails a message or timer for good',
     focus: 'busy',
     file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: "return { kind: 'no-room', error, shortage: reason.shortage };",
+    find: "return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: position.nextPayer };",
     replace: "return { kind: 'failed', error, thrown };",
   },
   {

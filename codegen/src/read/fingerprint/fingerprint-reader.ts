@@ -131,6 +131,9 @@ function listParts(
   const rollback = members.find('$withoutRollback').filter(({ parent }) => parent === members.classes[0]);
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
   const hooks = [...HOOKS, ''].map((name) => members.find(name));
+  const cleanup = members.find('beforeErasure');
+  // Only if present, so that other classes keep the fingerprints that rc.2 has given them.
+  if (cleanup.length > 0) hooks.push(cleanup);
   const access = listAccessCode(members, graph);
   const waking = [...['restore', 'restored', ''].map((name) => members.find(name)), initializers, decorators];
   const setup = [...members.find(''), ...decorators, ...graph.listMixins()];

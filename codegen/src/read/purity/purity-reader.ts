@@ -37,7 +37,7 @@ export interface PurityModel {
 export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
 
 /** Hooks that Decoraft calls. */
-const HOOKS = ['sessionEnded', 'restored', 'migrate', 'snapshot', 'restore'];
+const HOOKS = ['sessionEnded', 'beforeErasure', 'restored', 'migrate', 'snapshot', 'restore'];
 
 /**
  * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which
@@ -285,7 +285,7 @@ function readsOnlyPrincipal({ parent }: ts.Node): boolean {
 }
 
 function isSetUp({ model: { name, role } }: Entry): boolean {
-  return role === 'constructor' || (role === 'hook' && name !== 'sessionEnded');
+  return role === 'constructor' || (role === 'hook' && name !== 'sessionEnded' && name !== 'beforeErasure');
 }
 
 const isInCallback = (node: ts.Node): boolean => ts.findAncestor(node, ts.isArrowFunction) !== undefined;

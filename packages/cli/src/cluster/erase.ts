@@ -33,7 +33,12 @@ export const eraseCommand = defineClusterCommand({
       if (typeof file === 'string') await writeExport(resolve(terminal.cwd, file), admin.exportData(subject));
       if (options['force']) {
         const report = await admin.erase(subject);
-        invocation.report(report, [...describeData('Erased', report), '', ...describeErasure(report)]);
+        invocation.report(report, [
+          ...describeData('Erased', report),
+          '',
+          ...describeErasure(report),
+          ...describeFailedCleanups(report.failedCleanups),
+        ]);
       } else {
         const report = await admin.findData(subject);
         const next = 'Nothing was erased. To erase this data for good, repeat the command with --force.';
@@ -77,7 +82,7 @@ async function writeExport(path: string, items: AsyncIterable<ExportedData>): Pr
 }
 
 function describeData(verb: string, report: DataReport): readonly string[] {
-  const { entities, events, idempotencyKeys, messages, sessions, shared, unknown } = report;
+  const { entities, events, idempotencyKeys, messages, sessions, shared, sharedMessages, unknown } = report;
   const sharedTitle = 'These entities stay, because the user does not own them. They may hold its data:';
   const count = entities.length + events + idempotencyKeys + messages + sessions;
   return [
@@ -90,10 +95,22 @@ function describeData(verb: string, report: DataReport): readonly string[] {
     `  idempotency keys: ${formatNumber(idempotencyKeys)}`,
     ...(shared.length > 0 ? ['', sharedTitle] : []),
     ...shared.map((location) => `  ${formatLocation(location)}`),
+    ...(sharedMessages > 0 ? ['', describeSharedMessages(sharedMessages)] : []),
     '',
     'Decoraft cannot recognise or reach the data in these places:',
     ...unknown.map((line) => `  ${line}`),
   ].map(escapeControls);
+}
+
+function describeSharedMessages(count: number): string {
+  return `Messages and dead letters that stay, because other receivers need them: ${formatNumber(count)}. See \`decoraft messages\`.`;
+}
+
+export function describeFailedCleanups(failures: ErasureReport['failedCleanups']): readonly string[] {
+  if (failures.length === 0) return [];
+  const title =
+    'These entities are erased, but their beforeErasure() has failed. Release what they held by hand:';
+  return ['', title, ...failures.map((one) => escapeControls(`  ${formatLocation(one)}: ${one.error}`))];
 }
 
 const formatLocation = ({ group, key, machine }: DataLocation): string => qualify(group, `${machine}/${key}`);

@@ -9,6 +9,7 @@ import {
 } from 'decoraft/internal/replay';
 import { restoreBackup, type RestoreResult } from 'decoraft/server';
 import { resolve } from 'node:path';
+import { describeFailedCleanups } from '../cluster/erase.js';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';
@@ -109,6 +110,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
         'No hash covers the last entries: the state is only right if your classes run them as the cluster did.',
       );
     for (const line of describeErasures(erasures)) print(line);
+    for (const line of describeFailedCleanups(erasures.failedCleanups)) print(line);
     if (options.paused) print('Timers, messages and runs are paused until `decoraft resume --all`.');
     print(
       `Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`,

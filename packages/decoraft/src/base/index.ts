@@ -105,6 +105,12 @@ export {
   PRINCIPAL_METADATA,
   toPrincipal,
   toRoles,
+  type Attribution,
+  getAccountHolder,
+  getActor,
+  hasAttribution,
+  toSharedAccount,
+  withAttribution,
   withoutQuotas,
 } from './principal.js';
 export { retry } from './retry.js';

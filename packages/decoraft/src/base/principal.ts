@@ -37,8 +37,18 @@ export interface UserRoom {
   readonly diskBytes?: number;
 }
 
-/** A principal in the log, or in the replicated state. */
-export interface LoggedPrincipal extends Principal {
+/** The origin of a timer, message or run: see `state-machine/replica/attribution.ts`. */
+export interface Attribution {
+  /** The ID that acts, if it is not the ID that pays. A reserved ID acts without roles. */
+  readonly actor?: string | undefined;
+  /** The user who owns the data of this work; absent if the data is shared, or its origin is unknown. */
+  readonly owner?: string | undefined;
+  /** Whether the work follows from a timer of a machine or entity that the actor does not own. */
+  readonly followsSharedTimer?: boolean | undefined;
+}
+
+/** A principal in the log, or in the replicated state. Its ID and roles select the quotas that pay. */
+export interface LoggedPrincipal extends Principal, Attribution {
   /** The quotas that the leader had for it; absent if it had none. */
   readonly quotas?: StoredQuotas & UserRoom;
 }
@@ -47,13 +57,44 @@ export interface LoggedPrincipal extends Principal {
 export const getUser = (principal: LoggedPrincipal | undefined): string | undefined =>
   principal?.quotas && principal.id;
 
-/** Returns the ID and roles for the code of a machine, which may store or change them. */
-export function copyPrincipal({ id, roles }: Principal): Principal {
-  return { id, roles: [...roles] };
+const SHARED_ACCOUNT = 'decoraft:shared:';
+
+/** Returns the ID that pays for the shared timers which a user has started. */
+export const toSharedAccount = (user: string): string => SHARED_ACCOUNT + user;
+
+/** Returns the user of a shared account, and any other ID as it is. */
+export const getAccountHolder = (id: string): string =>
+  id.startsWith(SHARED_ACCOUNT) ? id.slice(SHARED_ACCOUNT.length) : id;
+
+export const getActor = (principal: LoggedPrincipal | undefined): string | undefined =>
+  principal?.actor ?? principal?.id;
+
+/** Returns the ID and roles that act, for the code of a machine, which may store or change them. */
+export function copyPrincipal({ actor, id, roles }: LoggedPrincipal): Principal {
+  const hasRoles = actor === undefined || !isReserved(actor);
+  return { id: actor ?? id, roles: hasRoles ? [...roles] : [] };
 }
 
 export function withoutQuotas(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
-  return principal && { id: principal.id, roles: principal.roles };
+  return principal && withAttribution({ id: principal.id, roles: principal.roles }, principal);
+}
+
+export const hasAttribution = ({ actor, followsSharedTimer, owner }: Attribution): boolean =>
+  actor !== undefined || owner !== undefined || followsSharedTimer === true;
+
+/** Replaces the attribution. The fields have a fixed order and none is empty, so all replicas store equal bytes. */
+export function withAttribution(
+  { id, quotas, roles }: LoggedPrincipal,
+  { actor, followsSharedTimer, owner }: Attribution,
+): LoggedPrincipal {
+  return {
+    id,
+    roles,
+    ...(quotas && { quotas }),
+    ...(actor && { actor }),
+    ...(owner && { owner }),
+    ...(followsSharedTimer && { followsSharedTimer }),
+  };
 }
 
 /** The principal of all callers of a server without authentication. */

@@ -13,7 +13,7 @@ export interface EntityAddress {
 }
 
 export interface ErasureTargets {
-  /** Lose their sessions, idempotency keys and messages. Their entities must be in {@link entities}. */
+  /** Lose their sessions and idempotency keys. Their entities must be in {@link entities}. */
   readonly principals: readonly string[];
   readonly entities: readonly EntityAddress[];
   /** Entities that stay, but no longer count any bytes for {@link principals}. */
@@ -33,12 +33,18 @@ export interface EraseProposal extends ErasureTargets, ErasureRecord {
   readonly kind: 'erase';
   /** Whether the parents of erased runs stay, so that their steps must fail. */
   readonly keepsParents: boolean;
+  /** Set if an earlier entry has called `beforeErasure()` for these keys. Only from version 7 of the semantics on. */
+  readonly skipsCleanup?: boolean;
   /** After this time, sessions forget the replies that they hold now. */
   readonly replyGraceMs: number;
 }
 
+const KEEPS_PARENTS = 1;
+const SKIPS_CLEANUP = 2;
+
 export function writeErasure(writer: ByteWriter, erasure: EraseProposal): ByteWriter {
-  writer.u53(erasure.timeMs).f64(erasure.replyGraceMs).u8(Number(erasure.keepsParents));
+  const flags = (erasure.keepsParents ? KEEPS_PARENTS : 0) | (erasure.skipsCleanup ? SKIPS_CLEANUP : 0);
+  writer.u53(erasure.timeMs).f64(erasure.replyGraceMs).u8(flags);
   for (const texts of [erasure.fingerprints, erasure.principals]) {
     writer.u32(texts.length);
     for (const text of texts) writer.text(text);
@@ -52,11 +58,15 @@ export function writeErasure(writer: ByteWriter, erasure: EraseProposal): ByteWr
 
 export function readErasure(reader: ByteReader): EraseProposal {
   const readAddress = (): EntityAddress => ({ machine: reader.u32() as MachineId, key: reader.text() });
+  const timeMs = reader.u53();
+  const replyGraceMs = reader.f64();
+  const flags = reader.u8();
   return {
     kind: 'erase',
-    timeMs: reader.u53(),
-    replyGraceMs: reader.f64(),
-    keepsParents: reader.u8() === 1,
+    timeMs,
+    replyGraceMs,
+    keepsParents: (flags & KEEPS_PARENTS) !== 0,
+    skipsCleanup: (flags & SKIPS_CLEANUP) !== 0,
     fingerprints: readMany(reader, () => reader.text()),
     principals: readMany(reader, () => reader.text()),
     entities: readMany(reader, readAddress),

@@ -2,10 +2,12 @@ import {
   ByteReader,
   ByteWriter,
   DecoraftError,
+  hasAttribution,
   type LoggedPrincipal,
   NO_BYTES,
   type Random,
   unreachable,
+  withAttribution,
 } from '../base/index.js';
 import { FIRST_RUN_BYTES, type FirstRun, readFirstRun, writeFirstRun } from './digests.js';
 import type { FaultReport, VerdictProposal } from './faults.js';
@@ -691,19 +693,38 @@ export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
   return isVerdict ? (decodeTimestampedProposal(data).proposal as VerdictProposal) : undefined;
 }
 
-export function writePrincipal(writer: ByteWriter, { id, quotas, roles }: LoggedPrincipal): ByteWriter {
+const HAS_QUOTAS = 1;
+/** Never set before version 7 of the semantics. */
+const HAS_ATTRIBUTION = 2;
+
+export function writePrincipal(writer: ByteWriter, principal: LoggedPrincipal): ByteWriter {
+  const { actor = '', followsSharedTimer = false, id, owner = '', quotas, roles } = principal;
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);
-  if (!quotas) return writer.u8(0);
-  const { diskBytes = Infinity, entities, heapBytes = Infinity, messages, storedBytes, timers } = quotas;
-  return writer.u8(1).f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(heapBytes).f64(diskBytes);
+  const isAttributed = hasAttribution(principal);
+  writer.u8((quotas ? HAS_QUOTAS : 0) | (isAttributed ? HAS_ATTRIBUTION : 0));
+  if (quotas) {
+    const { diskBytes = Infinity, entities, heapBytes = Infinity, messages, storedBytes, timers } = quotas;
+    writer.f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(heapBytes).f64(diskBytes);
+  }
+  return isAttributed ? writer.text(actor).text(owner).u8(Number(followsSharedTimer)) : writer;
 }
 
 export function readPrincipal(reader: ByteReader): LoggedPrincipal {
   const id = reader.text();
   const roles = readMany(reader, () => reader.text());
-  if (reader.u8() === 0) return { id, roles };
-  const quotas = {
+  const flags = reader.u8();
+  const payer = flags & HAS_QUOTAS ? { id, roles, quotas: readQuotas(reader) } : { id, roles };
+  if (!(flags & HAS_ATTRIBUTION)) return payer;
+  return withAttribution(payer, {
+    actor: reader.text(),
+    owner: reader.text(),
+    followsSharedTimer: reader.u8() === 1,
+  });
+}
+
+function readQuotas(reader: ByteReader): NonNullable<LoggedPrincipal['quotas']> {
+  return {
     entities: reader.f64(),
     storedBytes: reader.f64(),
     timers: reader.f64(),
@@ -711,5 +732,4 @@ export function readPrincipal(reader: ByteReader): LoggedPrincipal {
     heapBytes: reader.f64(),
     diskBytes: reader.f64(),
   };
-  return { id, roles, quotas };
 }

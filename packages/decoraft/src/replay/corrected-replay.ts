@@ -1,18 +1,14 @@
-import { afterEventLoopTurn, DecoraftError, noopLogger } from '../base/index.js';
-import { describeFault, hashBehaviour } from '../protocol/index.js';
-import { openProcessSandbox } from '../sandbox/index.js';
+import { afterEventLoopTurn, DecoraftError } from '../base/index.js';
+import { hashBehaviour } from '../protocol/index.js';
 import {
-  CallFailed,
   Candidate,
   type CandidateOptions,
   cloneMachine,
-  type Finished,
   type KeyDifference,
-  type UserCall,
 } from '../state-machine/index.js';
 import { type Chain, findStart } from './history.js';
 import { findMachines, type NodeMachines } from './machines.js';
-import { LARGE_LIMIT_MS, LIMIT_MS } from './read-ahead.js';
+import { createLocalSupervisor } from './read-ahead.js';
 import { Replay, type ReplayOptions, type ReplayProgress } from './replay.js';
 
 const KEYS_PER_TURN = 1_000;
@@ -76,24 +72,9 @@ export class CorrectedReplay {
     this.#options = options;
     this.#shadow = shadow;
     this.#candidate = new Candidate(shadow.replica, options);
-    const sandbox = openProcessSandbox({
-      group: options.root.group,
-      directory: undefined,
-      logger: noopLogger,
+    shadow.replica.calls.supervisor = createLocalSupervisor(options.root.group, (problem) => {
+      this.#failure ??= new DecoraftError('ResourceExhausted', `the candidate has failed: ${problem}`);
     });
-    const runLocal = <Value>(call: UserCall, body: () => Value): Finished<Value> => {
-      const isLarge = call.isLarge === true;
-      const limitMs = isLarge ? LARGE_LIMIT_MS : LIMIT_MS;
-      const result = sandbox.run({ call, position: undefined, isLarge, isSuspect: true, limitMs }, body);
-      if (result.kind !== 'fault') return result;
-      const message = `the candidate has failed: ${describeFault(call.method, result.fault)}`;
-      this.#failure ??= new DecoraftError('ResourceExhausted', message);
-      return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
-    };
-    shadow.replica.calls.supervisor = {
-      runLocal,
-      runLogged: (call, _position, body) => runLocal(call, body),
-    };
   }
 
   get code(): readonly CandidateCode[] {

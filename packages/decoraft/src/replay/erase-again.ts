@@ -1,20 +1,36 @@
 /** Repeats erasures in a restored state, before it is written. So the new cluster never has their data. */
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError, getAccountHolder, NO_BYTES } from '../base/index.js';
 import { getErasureFingerprint } from '../host/index.js';
-import { DEFAULT_GROUP, type EntityAddress, type ErasureRecord } from '../protocol/index.js';
-import { findTraces, type Matcher, scanEntities } from '../state-machine/features/erasure/index.js';
-import type { Replica } from '../state-machine/index.js';
+import {
+  DEFAULT_GROUP,
+  type EntityAddress,
+  type ErasureRecord,
+  type ErasureTargets,
+  getRootGroup,
+} from '../protocol/index.js';
+import {
+  type CleanupFailures,
+  type FailedCleanup,
+  findTraces,
+  type Matcher,
+  scanEntities,
+} from '../state-machine/features/erasure/index.js';
+import { getNewestSemantics, type Replica } from '../state-machine/index.js';
 import { getEnd } from './history.js';
+import { createLocalSupervisor } from './read-ahead.js';
 import type { Source } from './sources.js';
 
 /** A record is written before its entries, and by another clock. So a state may lack a slightly older erasure. */
 const MAX_LAG_MS = 600_000;
 const ROWS_PER_ROUND = 1_000;
+const SEED_BYTES = 16;
 
 /** The effect of erasures on a restore. */
 export interface RestoredErasures {
   /** The entities and runs that the backup had, and that the restore has erased again. */
   readonly entities: number;
+  /** The part of {@link entities} whose `beforeErasure()` has failed. */
+  readonly failedCleanups: readonly FailedCleanup[];
   /** Erasures after this time, in milliseconds since 1970, are unknown: their data is back. */
   readonly knownUntilMs: number;
   /** Parts of split groups with data on its way between them. Repeat all erasures since the restored moment. */
@@ -22,7 +38,12 @@ export interface RestoredErasures {
 }
 
 export class ErasureRepeater {
-  readonly result = { entities: 0, knownUntilMs: 0, incompleteGroups: [] as string[] };
+  readonly result = {
+    entities: 0,
+    failedCleanups: [] as FailedCleanup[],
+    knownUntilMs: 0,
+    incompleteGroups: [] as string[],
+  };
   readonly #sources: readonly Source[];
 
   /** @throws DecoraftError `NotFound` if `other` is not a backup. */
@@ -68,14 +89,8 @@ export class ErasureRepeater {
     const hasQueues = split.state.links.some(({ outgoing }) => outgoing.length > 0);
     if (hasQueues || !split.isReady) this.result.incompleteGroups.push(group);
     const { existingCount, ...targets } = findTargets(replica, new Set(missing));
-    erasures.apply({
-      kind: 'erase',
-      ...targets,
-      timeMs: 0,
-      fingerprints: [],
-      keepsParents: true,
-      replyGraceMs: 0,
-    });
+    for (const failure of erase(group, replica, targets))
+      this.result.failedCleanups.push({ group: getRootGroup(group), ...failure });
     for (const record of recent) erasures.memory.add(record, replica.semantics.erasures.maxFingerprints);
     for (const store of tables.listUsed()) {
       while (store.summary.ownersWithGarbage > 0) {
@@ -85,6 +100,24 @@ export class ErasureRepeater {
     }
     this.result.entities += existingCount;
   }
+}
+
+/** No log has this erasure, so it follows the newest rules, also in the state of an older release. */
+function erase(group: string, replica: Replica, targets: ErasureTargets): CleanupFailures {
+  const { appliedIndex: index, calls, commands, erasures, time } = replica;
+  calls.supervisor = createLocalSupervisor(group);
+  commands.begin(
+    { index, term: 0, data: NO_BYTES },
+    time,
+    crypto.getRandomValues(new Uint8Array(SEED_BYTES)),
+  );
+  const work = erasures.apply(
+    { kind: 'erase', ...targets, timeMs: 0, fingerprints: [], keepsParents: true, replyGraceMs: 0 },
+    getNewestSemantics(),
+  );
+  let step = work.next();
+  while (!step.done) step = work.next();
+  return step.value;
 }
 
 /** Whether a source has recorded an erasure at or after a time. */
@@ -99,7 +132,8 @@ function findTargets(replica: Replica, fingerprints: ReadonlySet<string>) {
   const entities = new Map<string, EntityAddress>();
   const shared: EntityAddress[] = [];
   const matcher: Matcher = {
-    hasPrincipal(id) {
+    hasPrincipal(account) {
+      const id = getAccountHolder(account);
       if (fingerprints.has(getErasureFingerprint(id))) principals.add(id);
       return principals.has(id);
     },

@@ -3,12 +3,19 @@ import { type DigestCheck, runDecided, Settlement } from '../host/index.js';
 import { describeFault } from '../protocol/index.js';
 import type { Entry } from '../raft/index.js';
 import { openProcessSandbox } from '../sandbox/index.js';
-import { type CallSupervisor, type LoggedResult, runAlone, type UserCall } from '../state-machine/index.js';
+import {
+  CallFailed,
+  type CallSupervisor,
+  type Finished,
+  type LoggedResult,
+  runAlone,
+  type UserCall,
+} from '../state-machine/index.js';
 import type { Chain } from './history.js';
 
 /** The time limit of the last calls of a chain. Generous, because the cluster's setting is not known here. */
-export const LIMIT_MS = 10_000;
-export const LARGE_LIMIT_MS = 100_000;
+const LIMIT_MS = 10_000;
+const LARGE_LIMIT_MS = 100_000;
 
 /**
  * Reads a chain ahead of its replay, because a verdict follows the call that it fails. The last entries of a chain may
@@ -76,4 +83,18 @@ export class ReadAhead implements CallSupervisor {
         `before it with --group ${group} --before ${position.index}. ${describeFault(call.method, result.fault)}`,
     );
   }
+}
+
+/** For calls that no cluster has decided: runs each within the limits, and fails it after a fault. */
+export function createLocalSupervisor(group: string, onFault?: (problem: string) => void): CallSupervisor {
+  const sandbox = openProcessSandbox({ group, directory: undefined, logger: noopLogger });
+  const runLocal = <Value>(call: UserCall, body: () => Value): Finished<Value> => {
+    const isLarge = call.isLarge === true;
+    const limitMs = isLarge ? LARGE_LIMIT_MS : LIMIT_MS;
+    const result = sandbox.run({ call, position: undefined, isLarge, isSuspect: true, limitMs }, body);
+    if (result.kind !== 'fault') return result;
+    onFault?.(describeFault(call.method, result.fault));
+    return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
+  };
+  return { runLocal, runLogged: (call, _position, body) => runLocal(call, body) };
 }

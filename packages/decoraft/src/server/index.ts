@@ -127,6 +127,7 @@ export {
   type ClusterSurvey,
   type NodeReport,
 } from './admin/cluster-admin.js';
+export { Eraser } from './erasure/eraser.js';
 export type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './erasure/report.js';
 export { RepairClient } from './admin/repair-client.js';
 export type { BackupOptions } from './backup/continuous-backup.js';

@@ -114,7 +114,7 @@ export class RunPages {
       { title: 'Abort', value: order.includes('abort') ? 'requested' : undefined },
       { ...STARTED, value: run.startedMs },
       { ...DURATION, value: run.durationMs },
-      { title: 'Started by', value: principal?.id },
+      { title: 'Started by', value: principal?.actor ?? principal?.id },
       { title: 'Release', value: release },
       { title: 'Continued as new', type: 'count', value: continued?.count },
       ...(parent ? [this.#describeRelative('Parent', parent.machine, parent.id)] : []),

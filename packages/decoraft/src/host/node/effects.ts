@@ -9,7 +9,7 @@ import type {
   MachineUpgraded,
   MigrationFailed,
   RunPaused,
-  SessionEndFailed,
+  HookFailed,
 } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
@@ -23,6 +23,7 @@ const FAILURES = {
   'message-waits': 'a message waits',
   'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',
+  'cleanup-failed': 'an entity was erased without its cleanup',
   'entity-failed': 'an entity could not be woken, migrated or indexed',
   'row-failed': 'a row of a table could not be migrated or indexed',
   'error-withheld': 'a workflow or one of its steps failed',
@@ -79,7 +80,7 @@ export class EffectHandler {
    * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
    * it.
    */
-  #logFailure(failure: DeliveryFailed | SessionEndFailed | EntityFailed | ErrorWithheld): void {
+  #logFailure(failure: DeliveryFailed | HookFailed | EntityFailed | ErrorWithheld): void {
     if (!this.#parts.node.isLeader) return;
     const { code, kind, message, principal, ...details } = { principal: undefined, ...failure };
     const logger = (principal && this.#options.getUserLogger?.(principal)) ?? this.#failureLogger;

@@ -21,6 +21,7 @@ import {
   createChildLogger,
   createRefusal,
   findExcess,
+  getAccountHolder,
   getErrorMessage,
   is,
   Ledger,
@@ -414,7 +415,7 @@ export class Accounts {
 
   #callOption(option: Extract<QuotasOption, Function>, principal: Principal): Quotas | 'unlimited' {
     try {
-      const given = assertSynchronous(option(principal));
+      const given = assertSynchronous(option({ id: getAccountHolder(principal.id), roles: principal.roles }));
       if (given === undefined && isBackend(principal)) return 'unlimited';
       return given === 'unlimited' ? given : resolveQuotas(given);
     } catch (thrown) {

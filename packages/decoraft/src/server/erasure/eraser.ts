@@ -14,8 +14,8 @@ import {
   getRootGroup,
   MAX_ERASED_ENTITIES,
 } from '../../protocol/index.js';
-import type { Finding } from '../../state-machine/features/erasure/index.js';
-import { checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
+import type { FailedCleanup, Finding } from '../../state-machine/features/erasure/index.js';
+import { assertKnowsOwners, checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
 import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 
 const MAX_ROUNDS = 5;
@@ -48,7 +48,9 @@ interface Survey {
   readonly targets: Map<string, EntityAddress>;
   readonly findings: Map<string, Finding & { readonly part: string }>;
   /** The IDs of letters, by part. */
-  readonly letters: Map<string, Set<number>>;
+  readonly exportedLetters: Map<string, Set<number>>;
+  messages: number;
+  sharedMessages: number;
   events: number;
   sessions: number;
   idempotencyKeys: number;
@@ -59,6 +61,7 @@ export class Eraser {
   readonly #options: EraserOptions;
   readonly #subject: DataSubject;
   readonly #principals: readonly string[];
+  readonly #failedCleanups: FailedCleanup[] = [];
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(subject: DataSubject, options: EraserOptions) {
@@ -76,10 +79,10 @@ export class Eraser {
   }
 
   async *export(): AsyncGenerator<ExportedData> {
-    for (const { findings, group, letters } of await this.#searchAll()) {
+    for (const { exportedLetters, findings, group } of await this.#searchAll()) {
       for (const finding of findings.values())
         if (finding.relation === 'owned') yield* this.#exportEntity(finding.part, finding);
-      for (const [part, ids] of letters) {
+      for (const [part, ids] of exportedLetters) {
         for (const id of ids) {
           const json = await this.#call(part, 'exportLetter', id);
           if (json) yield { kind: 'message', group, data: JSON.parse(json) };
@@ -107,6 +110,7 @@ export class Eraser {
     return {
       ...(await this.#report(surveys)),
       fingerprint: getErasureFingerprint(subject!),
+      failedCleanups: this.#failedCleanups,
       goneFromNodesMs: nowMs + nodeAgeMs,
       goneFromBackupMs: backupAgeMs === undefined ? undefined : nowMs + backupAgeMs,
     };
@@ -129,13 +133,22 @@ export class Eraser {
   /** Reads the children of a part after its visit, so that it includes those of a split during that visit. */
   async *#walk(part: string): AsyncGenerator<string> {
     yield part;
-    for (const child of (await this.#call(part, 'describe')).children) yield* this.#walk(child);
+    const description = await this.#call(part, 'describe');
+    assertKnowsOwners(part, description);
+    for (const child of description.children) yield* this.#walk(child);
   }
 
   /** @param targets The targets of earlier searches. Receives the new ones. */
   async #search(group: string, targets: Survey['targets']): Promise<Survey> {
-    const counts = { events: 0, sessions: 0, idempotencyKeys: 0, sharedTimers: 0 };
-    const survey: Survey = { group, targets, findings: new Map(), letters: new Map(), ...counts };
+    const counts = {
+      messages: 0,
+      sharedMessages: 0,
+      events: 0,
+      sessions: 0,
+      idempotencyKeys: 0,
+      sharedTimers: 0,
+    };
+    const survey: Survey = { group, targets, findings: new Map(), exportedLetters: new Map(), ...counts };
     const subject = this.#subject;
     if ('principal' in subject) {
       for (const address of await this.#call(group, 'listOwnerAddresses', subject.principal))
@@ -185,17 +198,23 @@ export class Eraser {
   }
 
   async #searchTraces(survey: Survey, part: string): Promise<void> {
-    const letters = new Set<number>();
-    survey.letters.set(part, letters);
+    const erased = new Set<number>();
+    const caused = new Set<number>();
+    const exported = new Set<number>();
     for (const search of this.#listSearches(survey)) {
       const traces = await this.#call(part, 'findTraces', search);
-      for (const id of traces.letters) letters.add(id);
+      for (const id of traces.letters) erased.add(id);
+      for (const id of traces.causedLetters) caused.add(id);
+      for (const id of traces.exportedLetters) exported.add(id);
       survey.events += traces.events;
       survey.idempotencyKeys += traces.idempotencyKeys;
       survey.sharedTimers += traces.sharedTimers;
       // Every part has a copy of each session.
       survey.sessions = Math.max(survey.sessions, traces.sessions);
     }
+    survey.messages += erased.size;
+    survey.sharedMessages += [...caused].filter((id) => !erased.has(id)).length;
+    survey.exportedLetters.set(part, exported);
   }
 
   #listSearches({ targets }: Survey): readonly Parameters<ErasureSteps['findTraces']>[0][] {
@@ -224,11 +243,14 @@ export class Eraser {
   /** Adds the entities that later searches find to `first`. */
   async #eraseGroup(first: Survey): Promise<Result<'erase'>> {
     let survey = first;
+    const cleaned = new Set<string>();
     for (let round = 1; round <= MAX_ROUNDS; round++) {
-      const result = await this.#eraseFound(survey);
+      const result = await this.#eraseFound(survey, cleaned);
+      for (const finding of listFindings(survey, 'owned')) cleaned.add(toId(finding));
       await this.#settle(survey);
       survey = await this.#search(first.group, first.targets);
       for (const [id, finding] of survey.findings) first.findings.set(id, finding);
+      first.sharedMessages = survey.sharedMessages;
       if (isErased(survey)) return result;
     }
     const problem = `new data still arrives in group ${first.group} after ${MAX_ROUNDS} rounds of erasing`;
@@ -238,19 +260,28 @@ export class Eraser {
     );
   }
 
-  async #eraseFound(survey: Survey): Promise<Result<'erase'>> {
+  /**
+   * @param cleaned The entities of earlier rounds. A response to the message of a cleanup creates its entity
+   *   again, so further cleanups would never end.
+   */
+  async #eraseFound(survey: Survey, cleaned: ReadonlySet<string>): Promise<Result<'erase'>> {
     const principals = this.#principals;
     const targets = [...survey.targets.values()];
     // An entity or run that is the subject comes last, and all children precede their parents. Otherwise an
     // interruption would leave runs that no search can reach.
     const subject = principals.length === 0 ? targets.splice(0, 1) : [];
-    for (const entities of toBatches(targets.toReversed()))
-      await this.#eraseInParts(survey.group, { ...NO_TARGETS, principals, entities });
+    const isCleaned = (address: EntityAddress): boolean => cleaned.has(toId(address));
+    for (const skipsCleanup of [false, true]) {
+      const selected = targets.filter((address) => isCleaned(address) === skipsCleanup);
+      for (const entities of toBatches(selected.toReversed()))
+        await this.#eraseInParts(survey.group, { ...NO_TARGETS, principals, entities, skipsCleanup });
+    }
     return this.#eraseInParts(survey.group, {
       ...NO_TARGETS,
       principals,
       entities: subject,
       keepsParents: true,
+      skipsCleanup: subject.some(isCleaned),
     });
   }
 
@@ -260,8 +291,11 @@ export class Eraser {
     request: Parameters<ErasureSteps['erase']>[0],
   ): Promise<Result<'erase'>> {
     const result = await this.#call(group, 'erase', request);
-    for await (const part of this.#walk(group))
-      if (part !== group) await this.#call(part, 'erase', { ...request, timeMs: result.timeMs });
+    for await (const part of this.#walk(group)) {
+      const { failedCleanups } =
+        part === group ? result : await this.#call(part, 'erase', { ...request, timeMs: result.timeMs });
+      for (const failure of failedCleanups) this.#failedCleanups.push({ group, ...failure });
+    }
     return result;
   }
 
@@ -310,7 +344,8 @@ export class Eraser {
       surveys.flatMap((survey) => listFindings(survey, relation).map((one) => toLocation(survey.group, one)));
     return {
       entities: list('owned'),
-      messages: sum(countLetters),
+      messages: sum(({ messages }) => messages),
+      sharedMessages: sum(({ sharedMessages }) => sharedMessages),
       events: sum(({ events }) => events),
       sessions: sum(({ sessions }) => sessions),
       idempotencyKeys: sum(({ idempotencyKeys }) => idempotencyKeys),
@@ -336,7 +371,9 @@ export class Eraser {
     for (const { isDeclared, name } of await this.#listGroups())
       if (!isDeclared) lines.push(`The whole group ${name}, which the option groups no longer declares.`);
     if ('principal' in this.#subject)
-      lines.push('Entities and runs that a backend has created for the user. Erase those by their keys.');
+      lines.push(
+        'Entities and runs that a backend has created for the user without declaring the owner. Erase those by their keys.',
+      );
     return [...lines, ...ALWAYS_UNKNOWN];
   }
 
@@ -357,15 +394,9 @@ function listFindings({ findings }: Survey, relation: Finding['relation']): read
   return [...findings.values()].filter((finding) => finding.relation === relation);
 }
 
-function countLetters({ letters }: Survey): number {
-  return [...letters.values()].reduce((sum, { size }) => sum + size, 0);
-}
-
 function isErased(survey: Survey): boolean {
-  const { events, idempotencyKeys, sessions } = survey;
-  return (
-    listFindings(survey, 'owned').length + countLetters(survey) + events + idempotencyKeys + sessions === 0
-  );
+  const { events, idempotencyKeys, messages, sessions } = survey;
+  return listFindings(survey, 'owned').length + messages + events + idempotencyKeys + sessions === 0;
 }
 
 function toBatches<Item>(items: readonly Item[]): readonly (readonly Item[])[] {

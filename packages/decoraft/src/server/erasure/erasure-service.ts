@@ -15,6 +15,7 @@ import {
 import { findTable } from '../../replay/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import {
+  type CleanupFailures,
   createMatcher,
   exportEntity,
   exportLetter,
@@ -42,6 +43,7 @@ interface ErasureServiceOptions {
 
 interface EraseRequest extends ErasureTargets {
   readonly keepsParents: boolean;
+  readonly skipsCleanup?: boolean;
   /** For a part of a split group: the time of the record that its root has written. */
   readonly timeMs: number | undefined;
 }
@@ -84,6 +86,7 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
       const { copy, lastNumber, links, purge } = split.state;
       const singles = listMachines().filter(({ machine }) => !entities.stores.has(machine));
       return {
+        hasAttribution: replica.semantics.commands.hasAttribution,
         singleMachines: singles.map(({ name }) => name),
         namedSubscriptions: replica.named.all.map(({ name }) => name),
         otherHistories: options.backup?.otherHistories ?? [],
@@ -128,6 +131,7 @@ async function erase(
   request: EraseRequest,
 ) {
   checkTargets(request);
+  assertKnowsOwners(host.group, node.replica.semantics.commands);
   const { entities, principals, timeMs = Math.ceil(node.logClock.now()) } = request;
   const record = { timeMs, fingerprints: [...principals, ...entities].map(getErasureFingerprint) };
   const replyGraceMs = Math.min(maxHistoryMs, MAX_REPLY_GRACE_MS);
@@ -144,12 +148,23 @@ async function erase(
   }
   const { outcome } = await node.proposer.proposeStamped(proposal, caller);
   if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
+  const failedCleanups = outcome.value.length > 0 ? (decodeValue(outcome.value) as CleanupFailures) : [];
   return {
     timeMs,
+    failedCleanups,
     /** For how long copies may outlive the erasure. */
     nodeAgeMs: replyGraceMs + maxHistoryMs,
     backupAgeMs: backup && replyGraceMs + backup.maxAgeMs,
   };
+}
+
+export function assertKnowsOwners(
+  group: string,
+  { hasAttribution }: { readonly hasAttribution: boolean },
+): void {
+  if (hasAttribution) return;
+  const problem = `group ${group} still has the rules of 1.0.0-rc.2, which would take the data of other users`;
+  throw new DecoraftError('SchemaMismatch', `${problem}; finish the upgrade of all nodes, and try again`);
 }
 
 function checkTargets({ entities, principals, shared }: ErasureTargets): void {

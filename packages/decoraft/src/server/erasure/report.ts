@@ -1,10 +1,12 @@
+import type { FailedCleanup } from '../../state-machine/features/erasure/index.js';
+
 /** Selects the data to find, export or erase: all that a principal owns, or one entity or run. */
 export type DataSubject =
   | {
       readonly principal: string;
       /**
-       * Adds the entities that the principal has created under any key, and to which no other user has added
-       * data. Others may still read or edit those, as the members of a team do.
+       * Adds the entities that the principal's own call has created under any key, and in which no command of
+       * another user has run. Others may still read those, as the members of a team do.
        */
       readonly includesCreated?: boolean;
     }
@@ -26,14 +28,16 @@ export interface DataLocation {
 export interface DataReport {
   /** Entities and runs, each with its tables, index entries and timers. */
   readonly entities: readonly DataLocation[];
-  /** Pending messages and dead letters. */
+  /** Pending messages and dead letters to those entities and runs. */
   readonly messages: number;
+  /** Pending messages and dead letters that the subject has sent or caused to other receivers. These stay. */
+  readonly sharedMessages: number;
   /** Unread events in named subscriptions. */
   readonly events: number;
   readonly sessions: number;
   /** The keys of the principal, plus the results that its entities have returned. Counted in each part. */
   readonly idempotencyKeys: number;
-  /** Entities that the principal has written but does not own. An erasure leaves their fields and timers. */
+  /** Entities and runs that the principal has written or caused, but does not own. Neither exported nor erased. */
   readonly shared: readonly DataLocation[];
   /** One sentence for each place that may have further data, which an erasure cannot recognise or reach. */
   readonly unknown: readonly string[];
@@ -43,6 +47,8 @@ export interface DataReport {
 export interface ErasureReport extends DataReport {
   /** A hash of the subject, under which the leader has logged the erasure. */
   readonly fingerprint: string;
+  /** Release by hand what these entities have held elsewhere: no later erasure can. */
+  readonly failedCleanups: readonly FailedCleanup[];
   /** By then, no running node has a copy on its disk. */
   readonly goneFromNodesMs: number;
   /** The same for the continuous backup; `undefined` without one. */

@@ -9,6 +9,7 @@ import {
   type Logger,
   type Principal,
   sleep,
+  withoutQuotas,
 } from '../../base/index.js';
 import { type MachineId, operationId, RESUME, type ServiceReplyProposal } from '../../protocol/index.js';
 import { encodeValue } from '../../rpc/index.js';
@@ -180,8 +181,8 @@ export class ServiceCaller {
       if (!call) continue;
       const stepId = `${journal.uuid} ${stepNumber}`;
       if (this.#inFlight.has(stepId) || !this.#getSlots(call.service).checkRoomFor(user)) continue;
-      // The service receives a copy of the principal, so that it cannot change the replicated state.
-      const principal = journal.principal && copyPrincipal(journal.principal);
+      // A copy, so that the option `quotas` cannot change the replicated state.
+      const principal = structuredClone(withoutQuotas(journal.principal));
       void this.#perform({
         stepId,
         stepName: step.name,
@@ -231,7 +232,7 @@ export class ServiceCaller {
       service,
       method,
       payload: args,
-      principal: principal ?? ANONYMOUS,
+      principal: copyPrincipal(principal ?? ANONYMOUS),
       idempotencyKey,
       timeoutMs,
       signal: this.#stopped.signal,

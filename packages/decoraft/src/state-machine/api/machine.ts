@@ -4,6 +4,7 @@ import {
   type Principal,
   type Random,
   type Secret,
+  toPrincipal,
 } from '../../base/index.js';
 import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
@@ -62,9 +63,9 @@ export interface CommandContext {
    */
   readonly session: SessionId | undefined;
   /**
-   * The authenticated caller, as the leader has stored it in the entry. For a timer, the principal that
-   * scheduled it; in `sessionEnded()`, the one that opened the session. Without authentication,
-   * `decoraft:anonymous` without roles.
+   * The authenticated caller, as the leader has stored it in the entry. A timer or message inherits it, except
+   * that a recurring timer of a shared entity acts as `decoraft:timer:MACHINE/KEY`: see `StateMachine.schedule`. In
+   * `sessionEnded()`, the principal that opened the session. Without authentication, `decoraft:anonymous`.
    */
   readonly principal: Principal;
   /**
@@ -104,6 +105,8 @@ export interface RequestedTimer {
   readonly isGuarded?: boolean;
   /** The principal whose accepted work this continues, in place of that of the running command. */
   readonly onBehalfOf?: LoggedPrincipal | undefined;
+  /** Whether the whole instance only carries out one call, and so keeps the actor, payer and owner of that call. */
+  readonly continuesCall?: boolean;
 }
 
 /** The timers of one machine, used by its commands. */
@@ -118,12 +121,17 @@ export interface TimerScheduler {
   cancel(id: TimerId): boolean;
 }
 
+/** The declared owner of an entity that belongs to no user. */
+const NO_OWNER = '';
+
 /** Available while a command runs. */
 export interface Running {
   readonly context: CommandContext;
   readonly timers: TimerScheduler;
   /** See `StateMachine.destroy`. */
   destroy(): void;
+  /** See `StateMachine.declareOwner`. */
+  declareOwner(owner: string): void;
 }
 
 /** The commands of a machine as messages, see `StateMachine.send`. Other methods do not exist at run time. */
@@ -327,6 +335,23 @@ export abstract class StateMachine {
   sessionEnded?(session: SessionId, limit: number): void | 'more';
 
   /**
+   * Called just before `decoraft erase` removes this entity, also if its machine is paused, and again if a restore
+   * repeats that erasure. Send messages here to release what the entity holds elsewhere. They outlive the
+   * entity, while its fields, timers and events do not. {@link destroy} does not call this method.
+   *
+   * Runs like a command, as `decoraft:erasure`, without roles or quotas. If it throws or exceeds a limit, it sends
+   * nothing. The entity is still erased, and `ErasureReport.failedCleanups` has the error.
+   *
+   * @example
+   * ```ts
+   * override beforeErasure(): void {
+   *   if (this.email) this.send(Email, 'emails', this.email).release(this.key);
+   * }
+   * ```
+   */
+  beforeErasure?(): void;
+
+  /**
    * The key of this entity, see `entities`. Readable in commands, queries and hooks, but not in the
    * constructor or in the initial value of a field. `undefined` in a single machine.
    */
@@ -372,6 +397,10 @@ export abstract class StateMachine {
    * The command's result is discarded. Like a message, it runs once, waits, or is kept as a dead letter: see
    * {@link send}. The later timers of this machine or entity wait with it.
    *
+   * A timer acts as the caller of this command, and counts towards its quotas. But if a user does not own this
+   * entity, a timer that follows from the user's timer acts as `decoraft:timer:MACHINE/KEY`, without roles. If other
+   * callers use the entity too, such a timer also counts towards a shared account, instead of that user's.
+   *
    * A timer runs the code that is active when it fires. The generator refuses a later release in which the
    * method does not accept these arguments.
    *
@@ -409,7 +438,7 @@ export abstract class StateMachine {
    * Like {@link schedule}, but also succeeds while other machines have taken all timers of the group: it may
    * use a reserve of 1,000 timers above the limit. For a machine that stores its due times in its state, and
    * keeps a single timer for the earliest one, as the collections do. The timer and all that follows from it
-   * count towards no user's quotas, so no user can stop the clock of a shared entity. Limit that work yourself.
+   * count towards no user's quotas, so limit that work yourself.
    *
    * @throws DecoraftError Like {@link schedule}. The limit only applies if the reserve is used up too, and the
    *   machine has another timer.
@@ -480,6 +509,30 @@ export abstract class StateMachine {
    */
   protected destroy(): void {
     this.#getRunning('destroy').destroy();
+  }
+
+  /**
+   * Declares whose data this entity or run is, if the running command succeeds. `decoraft erase` exports and erases
+   * it with that user only. This grants no {@link access}, and moves no quota. Call it before you start runs that
+   * shall have the same owner. A later call replaces the owner.
+   *
+   * @param user The ID in the token of the user; `undefined` declares the data as shared.
+   * @throws DecoraftError `InvalidArgument` outside of a command or run, for an invalid ID, in a single machine, and
+   *   with `access = 'owner'`; `Unavailable` until the group has finished its upgrade from 1.0.0-rc.2.
+   */
+  protected declareOwner(user: string | undefined): void {
+    const running = this.#getRunning('declareOwner');
+    if (this.key === undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        'declareOwner: a single machine has no owner; register the class with entities(…)',
+      );
+    if ((this.constructor as typeof StateMachine).access === 'owner')
+      throw new DecoraftError(
+        'InvalidArgument',
+        "declareOwner: with access = 'owner', the key is the owner; remove the call",
+      );
+    running.declareOwner(user === undefined ? NO_OWNER : toPrincipal({ id: user, roles: [] }).id);
   }
 
   #getRunning(member: string): Running {

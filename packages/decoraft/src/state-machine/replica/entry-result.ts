@@ -46,7 +46,7 @@ export type Effect =
   | StateCheckDue
   | DivergenceFound
   | DeliveryFailed
-  | SessionEndFailed
+  | HookFailed
   | MachineUpgraded
   | MigrationFailed
   | MachineRemoved
@@ -155,14 +155,14 @@ export interface DeliveryFailed {
   readonly message: string;
 }
 
-/** A machine's `sessionEnded()` has failed. No client awaits its result, so the leader logs the error. */
-export interface SessionEndFailed {
-  readonly kind: 'session-end-failed';
+/** A machine's `sessionEnded()` or `beforeErasure()` has failed. No client awaits its result, so the leader logs the error. */
+export interface HookFailed {
+  readonly kind: 'session-end-failed' | 'cleanup-failed';
   /** The entry at which it was called. */
   readonly index: number;
   /** The registered name of the machine. */
   readonly machine: string;
-  readonly session: SessionId;
+  readonly session?: SessionId;
   readonly code: ErrorCode;
   readonly message: string;
 }

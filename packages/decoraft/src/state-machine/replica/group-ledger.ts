@@ -27,7 +27,7 @@ import type { CommandPosition } from './calls/running-command.js';
 import { DEBT_HOLDINGS, type DebtHolding, isLight, isSize, type Sending } from './debts.js';
 import { SUSPENDED } from './entry-result.js';
 import type { Capacity } from './messages/capacity.js';
-import { type Message, weighCall } from './messages/delivery.js';
+import { isHook, type Message, weighCall } from './messages/delivery.js';
 import { getKind } from './messages/message.js';
 import type { MessageState } from './messages/message-state.js';
 import type { ReplicaContext } from './replica-context.js';
@@ -209,7 +209,7 @@ export class GroupLedger {
   ): Shortage | undefined {
     if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
     // A refusal would leave the session's locks taken. `findSessionDebt` limits the user's new sessions instead.
-    if (cause === 'session-end') return undefined;
+    if (isHook(cause)) return undefined;
     const { isOverdue, running } = this.#core.messages;
     const kind = running && isLight(running, { added, holding }, this.#rules) ? 'lightMessage' : cause;
     const overdraft = this.#rules.stopsAt[cleanup || isOverdue ? 'cleanup' : kind];

@@ -58,7 +58,7 @@ import type { Project, VersionedMachine } from './machines/versioned-machine.js'
 import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './pausable.js';
 import { GroupLedger } from './group-ledger.js';
-import { type Feature, Features } from './seams.js';
+import { type EntryResult, type Feature, Features } from './seams.js';
 import { SessionTickets } from './session-tickets.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
@@ -747,9 +747,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         yield* this.#activate(proposal, index);
         return reply(EMPTY_OUTCOME);
       default: {
-        const apply = this.features.entries[proposal.kind] as (own: Proposal) => Uint8Array | undefined;
-        const value = yield* this.calls.step(() => apply(proposal));
-        return reply({ kind: 'value', value: value ?? NO_BYTES });
+        const apply = this.features.entries[proposal.kind] as (own: Proposal) => EntryResult;
+        const result = (yield* this.calls.step(() => apply(proposal))) ?? NO_BYTES;
+        return reply({ kind: 'value', value: 'next' in result ? yield* result : result });
       }
     }
   }

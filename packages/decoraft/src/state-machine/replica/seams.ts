@@ -64,8 +64,11 @@ export interface Feature {
 }
 
 export type EntryHandlers = {
-  readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { readonly kind: Kind }) => Uint8Array | void;
+  readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { readonly kind: Kind }) => EntryResult;
 };
+
+/** A handler is one step of its entry. If it has several calls of the user's code, it returns further steps. */
+export type EntryResult = Uint8Array | PausableWork<Uint8Array> | void;
 
 /** Handles the calls of a system machine. Its class only declares their arguments and roles. */
 export interface SystemCalls {

@@ -2,6 +2,7 @@ import {
   DecoraftError,
   getErrorMessageWithoutCode,
   getUser,
+  type LoggedPrincipal,
   NO_BYTES,
   withoutQuotas,
 } from '../../base/index.js';
@@ -17,6 +18,7 @@ import {
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
 import type { Digest } from '../state/digest.js';
+import { attribute, type Requester } from './attribution.js';
 import type { CommandPosition, CommandRun } from './calls/running-command.js';
 import { demand, noteShortage } from './calls/transient-errors.js';
 import type { Sending } from './debts.js';
@@ -54,13 +56,15 @@ export interface SchedulingGroup {
   };
   /** Returns the command that is running. */
   readonly getRun: () => CommandRun;
+  /** Returns the owner that the running command has declared so far. */
+  readonly getNewOwner: () => string | undefined;
 }
 
 /**
  * Collects the timers and messages of one machine or entity, and validates their arguments at run time. Requests
  * take effect at {@link commit}.
  */
-export class MachineTimerScheduler implements TimerScheduler {
+export class MachineTimerScheduler implements TimerScheduler, Requester {
   readonly #machine: RegisteredMachine;
   readonly #group: SchedulingGroup;
   readonly #own: TimerStore;
@@ -71,6 +75,7 @@ export class MachineTimerScheduler implements TimerScheduler {
   /** The weights that the running command adds to the holdings of its user. */
   #timerWeight = 0;
   #messageWeight = 0;
+  #cancelledWeight = 0;
   #cancelled: Set<TimerId> | undefined;
 
   /** @param own Holds the timers of an entity. */
@@ -78,6 +83,18 @@ export class MachineTimerScheduler implements TimerScheduler {
     this.#machine = machine;
     this.#group = group;
     this.#own = own;
+  }
+
+  get declaredOwner(): string | undefined {
+    return this.#group.getNewOwner() ?? this.#own.declaredOwner;
+  }
+
+  isOnlyUsedBy(user: string): boolean {
+    return this.#own.isOnlyUsedBy?.(user) === true;
+  }
+
+  formatAddress(): string {
+    return this.#group.messages.formatAddress(this.#address);
   }
 
   /** A message has no ID: the result is 0. */
@@ -93,27 +110,33 @@ export class MachineTimerScheduler implements TimerScheduler {
       this.#send(to, request);
       return 0 as TimerId;
     }
-    const { getRun, quotas } = this.#group;
-    const run = getRun();
+    const run = this.#group.getRun();
     const { id, key } = this.#machine;
     const position = getPosition(run, request);
+    const attributed = attribute(position, this, request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
-    const principal = isReserved ? withoutQuotas(position.principal) : position.principal;
+    const principal = isReserved ? withoutQuotas(attributed) : attributed;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
     noteShortage(run, this.#own.findShortage(uncommitted, position.cause, isReserved ? id : undefined));
-    if (principal?.quotas) {
-      const weight = this.#timerWeight + weighCall(call);
-      const place = key === undefined ? 'machineTimers' : 'entityTimers';
-      noteShortage(
-        run,
-        quotas.findShortage(position, 'timers', weight) ??
-          quotas.findShortage(position, place, weight, this.#own),
-      );
-      this.#timerWeight = weight;
-    }
+    if (principal?.quotas) this.#chargeTimer(position, principal, weighCall(call));
     this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
+  }
+
+  #chargeTimer(position: CommandPosition, payer: LoggedPrincipal, addedWeight: number): void {
+    const { getRun, quotas } = this.#group;
+    const run = getRun();
+    const hasOtherPayer = payer.id !== position.principal?.id;
+    const claim = hasOtherPayer ? { ...position, principal: payer } : position;
+    // A cancelled timer only makes room in the quota that has paid for it.
+    const weight = this.#timerWeight + addedWeight - (hasOtherPayer ? 0 : this.#cancelledWeight);
+    const place = this.#machine.key === undefined ? 'machineTimers' : 'entityTimers';
+    const shortage =
+      quotas.findShortage(claim, 'timers', weight) ?? quotas.findShortage(claim, place, weight, this.#own);
+    if (hasOtherPayer) run.position.nextPayer = shortage ? undefined : payer.id;
+    noteShortage(run, shortage);
+    this.#timerWeight += addedWeight;
   }
 
   cancel(id: TimerId): boolean {
@@ -126,7 +149,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
     if (getUser(timer.principal) === getUser(getRun().position.principal))
-      this.#timerWeight -= weighCall(timer);
+      this.#cancelledWeight += weighCall(timer);
     return true;
   }
 
@@ -170,6 +193,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     this.#messageBytes = 0;
     this.#timerWeight = 0;
     this.#messageWeight = 0;
+    this.#cancelledWeight = 0;
     this.#cancelled = undefined;
   }
 
@@ -186,7 +210,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     const position = getPosition(run, request);
     const message = Object.assign(this.#createCall(receiver, key, request), {
       key,
-      principal: position.principal,
+      principal: attribute(position, this, request),
       reply:
         request.reply &&
         Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address, {

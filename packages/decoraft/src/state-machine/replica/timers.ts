@@ -5,6 +5,7 @@ import {
   type OperationId,
   type TimerId,
 } from '../../protocol/index.js';
+import type { Belonging } from './attribution.js';
 import { type CommandCause, countCall, getAllowance } from './messages/delivery.js';
 import type { LimitsSource } from './sessions.js';
 import type { Shortage } from './shortage.js';
@@ -27,7 +28,8 @@ export interface Timer {
 }
 
 /** Holds the timers of a machine: {@link Timers}, or an entity. */
-export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId' | 'getRoom'>;
+export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId' | 'getRoom'> &
+  Partial<Belonging>;
 
 /** The pending timers of a machine. */
 export interface PendingMachineTimers {

@@ -27,6 +27,8 @@ export const VERSION_6 = {
     createRandom,
     /** Whether replicas keep a digest of their calls, and entries carry it: see `calls/call-digest.ts`. */
     hasDigests: false,
+    /** Whether actor, payer and owner may differ: see `replica/attribution.ts`. */
+    hasAttribution: false,
   },
 
   /**
@@ -291,6 +293,10 @@ export const VERSION_6 = {
     maxFingerprints: 100_000,
     /** Erasures share one sweep if they are within this part of the grace time, because it visits all sessions. */
     sharedSweepFraction: 0.1,
+    /** Whether an erasure also deletes the messages that its targets have sent or caused to other receivers. */
+    deletesCausedLetters: true,
+    /** The failures of `beforeErasure()` that a group keeps for repeated requests. */
+    maxFailedCleanups: 1_000,
   },
 
   /** The limits of a value that an operator edits. */

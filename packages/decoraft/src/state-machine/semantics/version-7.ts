@@ -8,7 +8,7 @@ export const VERSION_7: typeof VERSION_6 = {
   ...VERSION_6,
   version: 7,
   ownSnapshots: { maxTestedBytes: 16_384, isCorrectable: true },
-  commands: { ...VERSION_6.commands, hasDigests: true },
+  commands: { ...VERSION_6.commands, hasDigests: true, hasAttribution: true },
   messages: {
     ...VERSION_6.messages,
     keepsOrder: true,
@@ -20,5 +20,6 @@ export const VERSION_7: typeof VERSION_6 = {
     stopsAt: { ...VERSION_6.quotas.stopsAt, lightMessage: 3 },
     debts: { stopsAt: { ordinary: 1, short: 1.5, harmless: 2.5 }, shortStopsAtShare: 1.1, shortBytes: 256 },
   },
+  erasures: { ...VERSION_6.erasures, deletesCausedLetters: false },
   workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
 };

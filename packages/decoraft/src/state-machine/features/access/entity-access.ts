@@ -77,7 +77,7 @@ export class EntityAccess implements Feature, Guard {
 
   checkDelegated(receiver: RegisteredMachine, method: Method, user: Principal): void {
     if (getAccess(receiver.instance) || user.roles.some(isTrusted))
-      return this.#check(receiver, method, user);
+      return this.#check(receiver, method, copyPrincipal(user));
     throw new AccessUndeclared(
       'PermissionDenied',
       `${receiver.name} admits no users; declare \`access\` in its class, or create the step with this.asSystem`,

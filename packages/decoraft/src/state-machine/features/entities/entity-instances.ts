@@ -61,6 +61,7 @@ export function createEntityInstances(
     };
     try {
       const execution = execute({ machine, name, where, observer, run, inspect, verify }, args, position);
+      header.owner = execution.newOwner ?? header.owner;
       store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
       return execution;
     } catch (thrown) {

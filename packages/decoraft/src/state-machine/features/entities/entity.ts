@@ -20,6 +20,8 @@ import {
 } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
+import { findDeclaredOwner } from '../../replica/attribution.js';
+import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { weighEntries } from '../../replica/indexes/stored-entries.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
@@ -75,6 +77,7 @@ export class Entity implements TimerStore {
       endedSessions: [],
       deletedFields: [],
       meter: undefined,
+      owner: undefined,
       entries: NOT_INDEXED.entries,
     };
     this.state = stored?.state;
@@ -86,6 +89,16 @@ export class Entity implements TimerStore {
   get hasHooks(): boolean {
     const { instance } = this.machine!;
     return instance.restored !== undefined || instance.snapshot !== undefined;
+  }
+
+  get declaredOwner(): string | undefined {
+    return findDeclaredOwner(this.machine!.instance, this.key, this.header.owner);
+  }
+
+  isOnlyUsedBy(user: string): boolean {
+    const { meter } = this.header;
+    if (!meter) return !this.exists;
+    return meter.creator === user && !meter.hasOtherCallers && listWriters(meter).every((id) => id === user);
   }
 
   /** Runs no code of the class. */

@@ -5,6 +5,7 @@
  */
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
+import { findCallOwner, isCausedByUser } from '../../replica/attribution.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import type { GroupLedger } from '../../replica/group-ledger.js';
@@ -23,6 +24,10 @@ export type Share = readonly [user: string, bytes: number];
 /** Exists from the first command of a user on. Never changes. */
 export interface Meter {
   readonly creator: string;
+  /** Whether the creator's own call has created the entity, and no command of another user has run in it. */
+  readonly isPrivate: boolean;
+  /** Whether a command of any other principal has run in it. Both flags are false in records of rc.2. */
+  readonly hasOtherCallers: boolean;
   /** The version of the machine, and the log time, at the last measurement. A time of 0 demands the next. */
   readonly version: number;
   readonly timeMs: number;
@@ -38,8 +43,18 @@ interface Measurement extends Pick<Meter, 'timeMs' | 'version'> {
   readonly payer: string;
 }
 
-function createMeter(creator: string, version: number): Meter {
-  return { creator, version, timeMs: 0, shares: [], writes: [] };
+function createMeter({ entity, position, version }: MeteredOptions, user: string): Meter {
+  const creator = entity.exists ? NO_USER : user;
+  // Even a message from the user's own entity may create that of another, such as the inbox of a friend.
+  const isPrivate =
+    findCallOwner(position) === creator && (position.cause === 'client' || entity.key === creator);
+  return { creator, isPrivate, hasOtherCallers: false, version, timeMs: 0, shares: [], writes: [] };
+}
+
+function addCaller(meter: Meter, { principal, semantics }: CommandPosition): Meter {
+  if (!semantics.commands.hasAttribution || principal?.id === meter.creator) return meter;
+  const isUser = principal !== undefined && isCausedByUser(principal);
+  return { ...meter, isPrivate: meter.isPrivate && !isUser, hasOtherCallers: true };
 }
 
 function addWrite(meter: Meter, user: string, argumentBytes: number, rules: Rules): Meter {
@@ -97,10 +112,11 @@ export function writeMeter(writer: ByteWriter, meter: Meter): void {
   }
 }
 
-export function readMeter(reader: ByteReader): Meter {
+export function readMeter(reader: ByteReader, use: Pick<Meter, 'hasOtherCallers' | 'isPrivate'>): Meter {
   const readShares = () => readMany(reader, (): Share => [reader.text(), reader.u53()]);
   return {
     creator: reader.text(),
+    ...use,
     version: reader.u32(),
     timeMs: reader.f64(),
     shares: readShares(),
@@ -116,6 +132,7 @@ interface Counted {
 
 /** The members of `Entity` that a command's meter uses. That class imports this file. */
 interface MeteredEntity {
+  readonly key: string;
   readonly header: Counted;
   readonly exists: boolean;
   machine: unknown;
@@ -177,7 +194,7 @@ export class MeteredCommand {
       !entity.exists ||
       this.#debt !== undefined ||
       quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > rules.exactFraction;
-    this.meter = meter ?? createMeter(entity.exists ? NO_USER : this.#user, version);
+    this.meter = addCaller(meter ?? createMeter(options, this.#user), position);
     if (!entity.exists) return;
     if (this.#isExact) entity.keepState();
     // The writer pays neither for earlier commands nor for a migration.

@@ -43,6 +43,8 @@ export interface EntityHeader {
   /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
   deletedFields: readonly string[];
   meter: Meter | undefined;
+  /** The argument of the last `declareOwner`, empty for shared data; `undefined` without such a call. */
+  owner: string | undefined;
   /** One for each index that was active at its last command or sweep. */
   entries: Entries;
 }
@@ -55,6 +57,12 @@ export interface EntityRecord {
 }
 
 const FORMAT = 8;
+
+/** The flags of a record. Only the first is set before version 7 of the semantics. */
+const HAS_METER = 1;
+const HAS_OWNER = 2;
+const IS_PRIVATE = 4;
+const HAS_OTHER_CALLERS = 8;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -74,8 +82,7 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   for (const { id, principal } of endedSessions) writeCaller(writer.u53(id), principal);
   writer.u32(deletedFields.length);
   for (const field of deletedFields) writer.text(field);
-  writer.u8(header.meter ? 1 : 0);
-  if (header.meter) writeMeter(writer, header.meter);
+  writeUsers(writer, header);
   writeEntries(writer, header.entries);
   return writer.raw(state).finish();
 }
@@ -100,10 +107,26 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     sessions: readList(() => reader.u53() as SessionId),
     endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
     deletedFields: readList(() => reader.text()),
-    meter: reader.u8() === 1 ? readMeter(reader) : undefined,
+    ...readUsers(reader),
     entries: readEntries(reader),
   };
   return { header, state: reader.rest() };
+}
+
+function writeUsers(writer: ByteWriter, { meter, owner }: EntityHeader): void {
+  const ofMeter = (meter?.isPrivate ? IS_PRIVATE : 0) | (meter?.hasOtherCallers ? HAS_OTHER_CALLERS : 0);
+  writer.u8((meter ? HAS_METER : 0) | (owner === undefined ? 0 : HAS_OWNER) | ofMeter);
+  if (meter) writeMeter(writer, meter);
+  if (owner !== undefined) writer.text(owner);
+}
+
+function readUsers(reader: ByteReader): Pick<EntityHeader, 'meter' | 'owner'> {
+  const flags = reader.u8();
+  const use = { isPrivate: (flags & IS_PRIVATE) !== 0, hasOtherCallers: (flags & HAS_OTHER_CALLERS) !== 0 };
+  return {
+    meter: flags & HAS_METER ? readMeter(reader, use) : undefined,
+    owner: flags & HAS_OWNER ? reader.text() : undefined,
+  };
 }
 
 function readTimer(reader: ByteReader): EntityTimer {

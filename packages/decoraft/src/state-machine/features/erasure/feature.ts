@@ -1,5 +1,13 @@
 /** Applies `erase` entries. The texts in this file are part of the log's semantics. */
-import { ByteReader, ByteWriter, DecoraftError, NO_BYTES } from '../../../base/index.js';
+import {
+  ByteReader,
+  ByteWriter,
+  DecoraftError,
+  getAccountHolder,
+  isReserved,
+  NO_BYTES,
+  toSharedAccount,
+} from '../../../base/index.js';
 import {
   type EntityAddress,
   type EraseProposal,
@@ -12,16 +20,22 @@ import {
   readMany,
   RESUME,
 } from '../../../protocol/index.js';
+import { hashString } from '../../../rows/index.js';
+import type { Timer } from '../../replica/timers.js';
+import type { Letter } from '../../replica/messages/message.js';
+import type { PausableWork } from '../../replica/pausable.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import { countReplyBytes } from '../../replica/sessions.js';
 import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import { findDeclaredOwner } from '../../replica/attribution.js';
 import { removeWriters } from '../entities/meter.js';
 import { decodeRecord, encodeRecord } from '../entities/record.js';
 import { MAX_TRIVIAL_RESULT_BYTES } from '../keys/idempotency-keys.js';
 import type { Journal } from '../workflows/journal.js';
+import { type CleanupFailures, Cleanups } from './cleanup.js';
 import { ErasureMemory } from './memory.js';
 import {
-  createLetterFilter,
+  createLetterFilters,
   createMatcher,
   type ErasableReplica,
   findEvents,
@@ -29,6 +43,7 @@ import {
   getParentAddress,
   type Matcher,
   matchesAddress,
+  matchesOwner,
   readJournal,
 } from './search.js';
 import { removeSenders } from './senders.js';
@@ -54,13 +69,14 @@ interface ReplySweep {
 }
 
 export class Erasures implements Feature {
-  readonly entries: EntryHandlers = { erase: (erasure) => this.apply(erasure) };
+  readonly entries: EntryHandlers = { erase: (erasure) => this.#applyEntry(erasure) };
   readonly section: Section = {
     name: 'erasures',
     save: () => this.#save(),
     decode: (data) => this.#decode(data),
     convertForRestore: (head) => head,
   };
+  readonly cleanups: Cleanups;
   memory = new ErasureMemory();
   /** Set by a replay. Called after an entity was erased, and must not throw. */
   onErased: ((address: EntityAddress) => void) | undefined;
@@ -71,32 +87,60 @@ export class Erasures implements Feature {
 
   constructor(replica: ErasableReplica) {
     this.#replica = replica;
+    this.cleanups = new Cleanups(replica);
   }
 
   get #rules(): Semantics['erasures'] {
     return this.#replica.semantics.erasures;
   }
 
+  *#applyEntry(erasure: EraseProposal): PausableWork<Uint8Array> {
+    const entities = erasure.entities.filter((address) => !this.#hasOtherOwner(address, erasure));
+    const failures = yield* this.apply({ ...erasure, entities }, this.#replica.semantics);
+    return failures.length > 0 ? this.#replica.codec.encode(failures) : NO_BYTES;
+  }
+
+  /** The search runs outside of the log, so a command may have declared another owner since. */
+  #hasOtherOwner({ key, machine }: EntityAddress, { principals }: EraseProposal): boolean {
+    const store = findStore(this.#replica, machine);
+    const record = principals.length > 0 ? store?.readRecord(key) : undefined;
+    const owner =
+      store && record && findDeclaredOwner(store.machine.instance, key, decodeRecord(record).header.owner);
+    return (
+      this.#replica.semantics.commands.hasAttribution && owner !== undefined && !principals.includes(owner)
+    );
+  }
+
   /** Only an entry may call this, or a restore that prepares the first state of a new cluster. */
-  apply(erasure: EraseProposal): void {
+  *apply(erasure: EraseProposal, semantics: Semantics): PausableWork<CleanupFailures> {
     const { keys, machines, meters, named, quotas, sessions } = this.#replica;
     const matcher = createMatcher(erasure);
-    for (const address of erasure.entities) this.#eraseEntity(address, erasure.keepsParents);
+    const { hasAttribution } = semantics.commands;
+    const failures =
+      hasAttribution && !erasure.skipsCleanup ? yield* this.cleanups.run(erasure.entities) : [];
+    // A child that has not inherited its owner has declared it, so its parent belongs to another.
+    const keepsParent = ({ principal }: Journal): boolean =>
+      erasure.keepsParents ||
+      (hasAttribution && erasure.principals.length > 0 && !matchesOwner(matcher, principal));
+    for (const address of erasure.entities) this.#eraseEntity(address, keepsParent);
     for (const address of erasure.shared) this.#leaveEntity(address, matcher);
-    this.#eraseLetters(matcher);
+    this.#eraseLetters(matcher, semantics.erasures);
     for (const topic of named.all) named.removeEvents(topic, findEvents(this.#replica, matcher, topic));
     const results = keys.state.findResults(erasure.entities);
     if (machines.activations.of(KEYS_MACHINE)) keys.change((own) => own.erase(erasure.principals, results));
-    for (const principal of erasure.principals) {
+    const accounts = [...erasure.principals, ...erasure.principals.map(toSharedAccount)];
+    for (const principal of accounts) {
       for (const { id } of sessions.ofPrincipal(principal)) sessions.end(id);
       quotas.beginTurn(principal);
     }
-    meters.removeUsers(erasure.principals);
+    meters.removeUsers(accounts);
+    if (accounts.length > 0) this.#leaveSingleMachines(matcher);
     // At once, because an erasure only waits for the items that are already queued for other parts.
     this.#replica.features.ownership.backlogs?.review();
     this.memory.add(erasure, this.#rules.maxFingerprints);
     this.#scheduleSweep(erasure.replyGraceMs);
     this.onApplied?.();
+    return failures;
   }
 
   /** Takes over the memory of the group from which this one was split. */
@@ -129,15 +173,15 @@ export class Erasures implements Feature {
     else this.#sweeps.push({ dueMs, index });
   }
 
-  #eraseEntity(address: EntityAddress, keepsParent: boolean): void {
+  #eraseEntity(address: EntityAddress, keepsParent: (child: Journal) => boolean): void {
     const { effects, features, live, options, subscriptions, tables } = this.#replica;
     const { key, machine } = address;
     const store = findStore(this.#replica, machine);
     if (!store || !features.ownership.holds(key)) return;
     const record = store.readRecord(key);
     if (record) {
-      const journal = keepsParent ? readJournal(store, decodeRecord(record).state) : undefined;
-      if (journal) this.#failParentStep(machine, journal);
+      const journal = readJournal(store, decodeRecord(record).state);
+      if (journal && keepsParent(journal)) this.#failParentStep(machine, journal);
       options.beforeChange?.(machine, key);
       features.ownership.noteChange(machine, key);
       store.replace(key, undefined);
@@ -176,21 +220,34 @@ export class Erasures implements Feature {
     if (!store || !record) return;
     features.onIntervention?.({ machine, key }, 'erased one of its writers');
     const { header, state } = decodeRecord(record);
-    if (!header.meter) return;
-    const meter = removeWriters(header.meter, hasPrincipal);
+    const timers = header.timers.map((timer) => hidePayer(timer, hasPrincipal));
+    if (!header.meter && timers.every((timer, at) => timer === header.timers[at])) return;
+    const meter = header.meter && removeWriters(header.meter, hasPrincipal);
     features.ownership.noteChange(machine, key);
     const rest = isWorkflow(store.machine.table) ? removeSenders(state, hasPrincipal) : state;
-    store.replace(key, encodeRecord({ header: { ...header, meter }, state: rest }));
+    store.replace(key, encodeRecord({ header: { ...header, meter, timers }, state: rest }));
     // Live queries watch the instance that has just left the cache.
     live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
   }
 
-  #eraseLetters(matcher: Matcher): void {
+  #leaveSingleMachines({ hasPrincipal }: Matcher): void {
+    const { timers } = this.#replica;
+    const all = timers.all();
+    const hide = (timer: Timer): Timer => hidePayer(timer, hasPrincipal);
+    if (all.some(({ waiting }) => waiting.some((timer) => hide(timer) !== timer)))
+      timers.restore(all.map((own) => ({ ...own, waiting: own.waiting.map(hide) })));
+  }
+
+  #eraseLetters(matcher: Matcher, { deletesCausedLetters }: Semantics['erasures']): void {
     const { messages } = this.#replica;
-    for (const { message } of messages.remove(createLetterFilter(this.#replica, matcher))) {
+    const { isCaused, isErased } = createLetterFilters(this.#replica, matcher);
+    const isRelated = (letter: Letter): boolean =>
+      matchesAddress(matcher, letter.message) || isCaused(letter);
+    for (const { message } of messages.remove(deletesCausedLetters ? isRelated : isErased)) {
       const { principal, reply } = message;
+      const owner = deletesCausedLetters ? principal?.id : principal?.owner;
       // The runs of an erased principal follow at a later entry, and must not begin their undos before that.
-      if (principal && matcher.hasPrincipal(principal.id)) continue;
+      if (owner !== undefined && matcher.hasPrincipal(owner)) continue;
       if (reply && !matchesAddress(matcher, reply)) messages.fail({ ...message, key: undefined }, ERASED);
     }
   }
@@ -211,6 +268,14 @@ export class Erasures implements Feature {
       this.memory = memory;
     };
   }
+}
+
+/** A recurring timer would keep the ID of an erased user forever, in the name of the account that pays for it. */
+function hidePayer<Own extends Pick<Timer, 'principal'>>(timer: Own, isErased: (id: string) => boolean): Own {
+  const { principal } = timer;
+  if (principal?.actor === undefined || !isReserved(principal.actor) || !isErased(principal.id)) return timer;
+  const id = `decoraft:erased:${hashString(getAccountHolder(principal.id))}`;
+  return { ...timer, principal: { ...principal, id } };
 }
 
 /** A client needs `Moved` to repeat its command in another part. */

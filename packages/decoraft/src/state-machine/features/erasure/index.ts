@@ -3,17 +3,20 @@
  *
  * An erasure removes an entity, a run or a principal from the state. Older copies on disks and in backups
  * then expire by their age. The search may visit millions of entities, so it runs outside of the log, page by
- * page. Each entry only names a few of its results, and runs no code of the user.
+ * page. Each entry only names a few of its results.
  *
- * 1. `search.ts` decides what belongs to a principal, and finds the traces of an entity in other places.
+ * 1. `search.ts` decides what belongs to a principal, and finds the traces of an entity in other places. Data that
+ *    a principal has only caused is shared: see `replica/attribution.ts`.
  * 2. `export.ts` reads that data as JSON.
- * 3. `feature.ts` applies an entry. `memory.ts` remembers it by hashes, for repairs and restores.
+ * 3. `feature.ts` applies an entry, after `cleanup.ts` has called the entities. `memory.ts` remembers the entry by
+ *    hashes, for repairs and restores.
  *
  * `server/erasure/` leads through all groups and parts. `replay/erase-again.ts` repeats erasures in a restore.
  *
- * Not erased: the fields, rows and timers of single machines and of shared entities. Only their own code can
- * change those without breaking them for other users.
+ * Not erased: the fields, rows and timers of single machines and of shared entities, and the messages to them. Only
+ * their own code can change those without breaking them for other users.
  */
+export type { CleanupFailures, FailedCleanup } from './cleanup.js';
 export { exportEntity, type ExportedEntity, exportLetter, exportRows, type RowPage } from './export.js';
 export {
   createMatcher,

@@ -1,4 +1,5 @@
 /** Finds the data of principals and entities. Changes nothing, and runs no code of the user. */
+import { getAccountHolder, type LoggedPrincipal } from '../../../base/index.js';
 import {
   checkEntityKey,
   type EntityAddress,
@@ -6,6 +7,7 @@ import {
   isWorkflow,
   type MachineId,
 } from '../../../protocol/index.js';
+import { findDeclaredOwner, isCausedByUser } from '../../replica/attribution.js';
 import { parseEventParameters } from '../../replica/events/event-keys.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import { getFirstName } from '../../replica/machines/machine-versions.js';
@@ -41,6 +43,7 @@ export interface ErasableReplica extends ReplicaCore {
 
 /** Tests instead of lists, because a restore only has the hashes of its targets. */
 export interface Matcher {
+  /** Also true for the shared account of a target. */
   readonly hasPrincipal: (id: string) => boolean;
   readonly hasEntity: (address: EntityAddress) => boolean;
   /** See `DataSubject`. A restore needs none of this rule, because each erased entity has its fingerprint. */
@@ -62,8 +65,12 @@ export interface ScanPage {
 
 /** The data outside of the records of entities, in one part of a group. */
 export interface Traces {
-  /** The IDs of messages, due timers and dead letters. */
+  /** The IDs of the messages, due timers and dead letters that an erasure deletes. */
   readonly letters: readonly number[];
+  /** The IDs of those that the targets have sent or caused. Each stays, unless it is in {@link letters}. */
+  readonly causedLetters: readonly number[];
+  /** The IDs of those whose arguments are the targets' own data. */
+  readonly exportedLetters: readonly number[];
   readonly sessions: number;
   readonly idempotencyKeys: number;
   /** Unread events in named subscriptions. */
@@ -78,7 +85,7 @@ export function createMatcher({ entities, principals }: Omit<ErasureTargets, 'sh
   const ids = new Set(principals);
   const addresses = new Set(entities.map(({ key, machine }) => `${machine}/${key}`));
   return {
-    hasPrincipal: (id) => ids.has(id),
+    hasPrincipal: (id) => ids.has(getAccountHolder(id)),
     hasEntity: ({ key, machine }) => addresses.has(`${machine}/${key}`),
   };
 }
@@ -138,43 +145,43 @@ function findRelation(
   matcher: Matcher,
   entity: StoredEntity,
 ): Finding['relation'] | undefined {
-  const run = readRun(entity.store, entity.state);
-  if (isOwned(replica, matcher, entity, run?.journal)) return 'owned';
-  // Tests every ID, because the matcher of a restore learns its principals here.
-  const matches = [entity.key, ...listHeaderPrincipals(entity), ...listSenders(run)].filter(
-    matcher.hasPrincipal,
-  );
-  return matches.length > 0 ? 'shared' : undefined;
-}
-
-function isOwned(
-  replica: ErasableReplica,
-  matcher: Matcher,
-  entity: StoredEntity,
-  journal: Journal | undefined,
-): boolean {
-  const { header, key, store } = entity;
+  const { header, key, state, store } = entity;
   const { hasEntity, hasPrincipal } = matcher;
-  if (hasEntity({ machine: store.machine.id, key })) return true;
-  const access = getAccess(store.machine.instance);
-  if (access === 'owner' && hasPrincipal(key)) return true;
-  if (journal) {
-    const parent = getParentAddress(replica, journal);
-    if (parent && hasEntity(parent)) return true;
-    return journal.principal !== undefined && hasPrincipal(journal.principal.id);
-  }
-  // The first message to the wallet of another user, or to the stock of a product, also creates an entity.
-  if (access === 'owner' || (access === undefined && !hasPrincipal(key))) return false;
-  // Members who only read a team, or change it without adding bytes, leave no trace in its meter.
-  if (!matcher.includesCreated && !hasPrincipal(key)) return false;
-  const { meter } = header;
-  if (!meter || !hasPrincipal(meter.creator)) return false;
-  return listWriters(meter).every((user) => user === meter.creator);
+  if (hasEntity({ machine: store.machine.id, key })) return 'owned';
+  const run = readRun(store, state);
+  const journal = run?.journal;
+  const parent = journal && getParentAddress(replica, journal);
+  const isChild = parent !== undefined && hasEntity(parent);
+  const declared = findDeclaredOwner(store.machine.instance, key, header.owner);
+  if (isChild && declared === undefined) return 'owned';
+  const owner = declared ?? (journal ? journal.principal?.owner : findSoleAuthor(entity, matcher));
+  if (owner && hasPrincipal(owner)) return 'owned';
+  const ids = [key, ...listHeaderPrincipals(entity), ...listIds(journal?.principal), ...listSenders(run)];
+  // Tests every ID, because the matcher of a restore learns its principals here.
+  const matches = ids.filter(hasPrincipal);
+  return isChild || matches.length > 0 ? 'shared' : undefined;
 }
 
-function listHeaderPrincipals({ header: { endedSessions, meter, timers } }: EntityRecord): readonly string[] {
-  const callers = [...timers, ...endedSessions].flatMap(({ principal }) => principal?.id ?? []);
-  return meter ? [...listWriters(meter), ...callers] : callers;
+/** Returns the owner of an entity that declares none, if there is no doubt about it. */
+function findSoleAuthor(
+  { header: { meter }, key, store }: StoredEntity,
+  matcher: Matcher,
+): string | undefined {
+  if (!meter?.isPrivate) return undefined;
+  // Members who only read a team leave no trace in its meter, so the operator must confirm other keys.
+  const takesAnyKey = matcher.includesCreated === true && getAccess(store.machine.instance) !== undefined;
+  return takesAnyKey || key === meter.creator ? meter.creator : undefined;
+}
+
+function listIds(principal: LoggedPrincipal | undefined): readonly string[] {
+  return [principal?.id, principal?.actor, principal?.owner].filter((id) => id !== undefined);
+}
+
+function listHeaderPrincipals({
+  header: { endedSessions, meter, owner, timers },
+}: EntityRecord): readonly string[] {
+  const callers = [...timers, ...endedSessions].flatMap(({ principal }) => listIds(principal));
+  return [...(owner ? [owner] : []), ...(meter ? listWriters(meter) : []), ...callers];
 }
 
 /** Returns the IDs of the principals that the record of an entity names outside of its fields. */
@@ -207,25 +214,55 @@ export function matchesAddress({ hasEntity }: Matcher, { key, machine }: Address
   return key !== undefined && hasEntity({ machine, key });
 }
 
-/** Returns the test for the messages to or from a matching entity, or on behalf of a matching principal. */
-export function createLetterFilter(replica: ErasableReplica, matcher: Matcher): (letter: Letter) => boolean {
+export function matchesOwner({ hasPrincipal }: Matcher, principal: LoggedPrincipal | undefined): boolean {
+  return principal?.owner !== undefined && hasPrincipal(principal.owner);
+}
+
+/** Returns a test for each list of letters in {@link Traces}. */
+export function createLetterFilters(
+  replica: ErasableReplica,
+  matcher: Matcher,
+): Record<'isCaused' | 'isErased' | 'isExported', (letter: Letter) => boolean> {
   const senders = listStores(replica).map(({ machine: { id } }) => ({
     machine: id,
     prefix: `${getFirstName(replica.machines.activations.of(id)!)}/`,
   }));
-  const isFromTarget = ({ principal, sender }: Message): boolean =>
-    (principal !== undefined && matcher.hasPrincipal(principal.id)) ||
+  const isFromTarget = ({ sender }: Message): boolean =>
     senders.some(
       ({ machine, prefix }) =>
         sender.startsWith(prefix) && matcher.hasEntity({ machine, key: sender.slice(prefix.length) }),
     );
-  return ({ id, message }) => {
-    if (matchesAddress(matcher, message)) return true;
-    if (!isFromTarget(message)) return false;
-    if (replica.messages.state.deadLetters.has(id)) return true;
-    // The receiver stays. It needs its timers, and a run would wait forever without `$resume` or `$advance`.
-    return message.timer === undefined && !formatCommand(replica, message).includes('.$');
+  // Such as `$resume` and `$advance`, which only drive a run.
+  const isOfEngine = (message: Message): boolean => formatCommand(replica, message).includes('.$');
+  return {
+    // Any other receiver stays, and may depend on its message, such as a deposit or the removal of a member.
+    isErased: ({ message }) => matchesAddress(matcher, message) || startsOwnRun(replica, matcher, message),
+    // Version 6 of the semantics deletes these letters, so this test must not change.
+    isCaused({ id, message }) {
+      if (!listIds(message.principal).some(matcher.hasPrincipal) && !isFromTarget(message)) return false;
+      return (
+        replica.messages.state.deadLetters.has(id) || (message.timer === undefined && !isOfEngine(message))
+      );
+    },
+    isExported({ message }) {
+      const { principal } = message;
+      // A target may only have passed on the arguments of another user.
+      const mayBeForeign =
+        principal !== undefined && principal.owner === undefined && isCausedByUser(principal);
+      return (
+        (matchesOwner(matcher, principal) || isFromTarget(message)) && !mayBeForeign && !isOfEngine(message)
+      );
+    },
   };
+}
+
+/** Whether a message would create a run that the erasure covers. */
+function startsOwnRun(replica: ErasableReplica, matcher: Matcher, message: Message): boolean {
+  const { machine, principal, reply } = message;
+  const isOwn = matchesOwner(matcher, principal) || (reply !== undefined && matchesAddress(matcher, reply));
+  const receiver = isOwn ? findStore(replica, machine)?.machine : undefined;
+  if (!receiver || !isWorkflow(receiver.table) || getAccess(receiver.instance) === 'owner') return false;
+  return formatCommand(replica, message).endsWith('.start');
 }
 
 export function listLetters({ messages }: ReplicaCore): readonly Letter[] {
@@ -255,13 +292,18 @@ export function findTraces(
 ): Traces {
   const { keys, named, sessions, tables, timers } = replica;
   const isCaused = ({ principal }: Partial<Pick<Message, 'principal'>>): boolean =>
-    principal !== undefined && matcher.hasPrincipal(principal.id);
+    listIds(principal).some(matcher.hasPrincipal);
   const hasGarbage = ({ key, machine }: EntityAddress): boolean =>
     tables.listUsed().some(({ id, rows }) => id === machine && rows.get(GARBAGE + toOwner(key)));
   const ownSessions = [...sessions.all()].filter(isCaused);
-  const letters = listLetters(replica).filter(createLetterFilter(replica, matcher));
+  const letters = listLetters(replica);
+  const filters = createLetterFilters(replica, matcher);
+  const select = (test: (letter: Letter) => boolean): readonly number[] =>
+    letters.filter(test).map(({ id }) => id);
   return {
-    letters: letters.map(({ id }) => id),
+    letters: select(filters.isErased),
+    causedLetters: select(filters.isCaused),
+    exportedLetters: select(filters.isExported),
     sessions: ownSessions.length,
     idempotencyKeys: keys.state.countKeys(matcher.hasPrincipal) + keys.state.findResults(entities).length,
     events: named.all.flatMap((topic) => findEvents(replica, matcher, topic)).length,

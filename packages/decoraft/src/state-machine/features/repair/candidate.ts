@@ -13,7 +13,7 @@
  * An operator may already have corrected a key by hand. The candidate repeats that correction although it has
  * not caused the damage, so its state may be wrong too. Only a person can tell, so such a key needs a decision.
  */
-import { areEqualBytes, bytesToKey, DecoraftError } from '../../../base/index.js';
+import { areEqualBytes, bytesToKey, getActor, DecoraftError } from '../../../base/index.js';
 import {
   type Call,
   checkEntityKey,
@@ -574,7 +574,9 @@ function identifyTimer({ args, dueMs, operation }: EntityTimer): string {
 /** The candidate runs without quotas. A timer that the cluster has too continues to count for its user. */
 function withOwners(own: readonly EntityTimer[], actual: readonly EntityTimer[]): readonly EntityTimer[] {
   return own.map((timer) => {
-    const same = actual.find((one) => isSameTimer(one, timer) && one.principal?.id === timer.principal?.id);
+    const same = actual.find(
+      (one) => isSameTimer(one, timer) && getActor(one.principal) === getActor(timer.principal),
+    );
     return { ...(same ?? timer), id: timer.id };
   });
 }

@@ -1,5 +1,5 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
-import type { Principal } from '../../../base/index.js';
+import type { Principal, Attribution } from '../../../base/index.js';
 import type {
   GroupLimits,
   MachineDefinition,
@@ -72,6 +72,8 @@ export interface MessageItem {
   readonly bytes: Uint8Array;
   /** The release of the machine in which the call is valid; -1 if it is not. */
   readonly release: number;
+  /** Not part of `bytes`, because parts upgrade one by one, and the receiver may still have nodes of rc.2. */
+  readonly attribution?: Attribution;
 }
 
 /** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { ByteReader, ByteWriter, hasAttribution, withAttribution } from '../../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -33,8 +33,17 @@ export class MessageRouter {
     const checked = this.#check(message);
     // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
     const release = checked ? this.#replica.machines.findTable(message.machine)!.release : -1;
-    const bytes = writeMessage(new ByteWriter(), { ...message, args: checked ?? message.args }).finish();
-    this.#split.send(neighbour, { kind: 'message', bytes, release }, lane);
+    const { principal } = message;
+    const plain = {
+      ...message,
+      args: checked ?? message.args,
+      principal: principal && withAttribution(principal, {}),
+    };
+    const bytes = writeMessage(new ByteWriter(), plain).finish();
+    const { actor = '', followsSharedTimer = false, owner = '' } = principal ?? {};
+    const extra = principal &&
+      hasAttribution(principal) && { attribution: { actor, owner, followsSharedTimer } };
+    this.#split.send(neighbour, { kind: 'message', bytes, release, ...extra }, lane);
     if (lane === 'messages') this.#backlogs.noteQueued(neighbour, message);
     if (lane === 'messages' && message.principal?.quotas)
       this.#replica.quotas.onForward?.(message.principal, bytes.length);
@@ -48,7 +57,7 @@ export class MessageRouter {
 
   /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, from: string): string | undefined {
-    const message = readMessage(new ByteReader(item.bytes));
+    const message = this.#read(item);
     const next = this.#split.findRoute(message.key);
     if (next !== undefined) {
       if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
@@ -62,6 +71,13 @@ export class MessageRouter {
     this.#replica.messages.post(message);
     this.#backlogs.noteArrived(message);
     return undefined;
+  }
+
+  #read({ attribution, bytes }: MessageItem): Message {
+    const message = readMessage(new ByteReader(bytes));
+    if (!attribution || !message.principal || !this.#replica.semantics.commands.hasAttribution)
+      return message;
+    return { ...message, principal: withAttribution(message.principal, attribution) };
   }
 
   #findObstacle(message: Message, release: number, from: string): string | undefined {

@@ -73,7 +73,11 @@ export class Execution {
     playback.catchUp(journal);
     try {
       let progress: Progress | undefined;
-      while (!progress) progress = this.#findEnd() ?? this.#takeTurn();
+      while (!progress) {
+        // Before the new steps begin, because a child inherits the owner.
+        if (playback.declaredOwner !== undefined) command.declareOwner(playback.declaredOwner);
+        progress = this.#findEnd() ?? this.#takeTurn();
+      }
       if (!playback.replay.isUndoing) this.#publishFields();
       if (progress.kind === 'waiting') {
         const { index, ordinal } = command.run.position;

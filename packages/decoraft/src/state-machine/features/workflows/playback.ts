@@ -72,6 +72,10 @@ export class Playback {
     for (const [number, step] of open) this.#match(number, step);
   }
 
+  get declaredOwner(): string | undefined {
+    return this.#context.owner;
+  }
+
   /** Passes on the events that the journal has gained. */
   catchUp(journal: Journal): void {
     const { order } = journal;

@@ -19,7 +19,7 @@ export class RunMessages {
   readonly #journal: Journal;
   readonly #onBehalfOf: LoggedPrincipal | undefined;
 
-  /** @param onBehalfOf The owner of the messages. `undefined` makes them new work of the command's caller. */
+  /** @param onBehalfOf The principal of the messages. `undefined` makes them new work of the command's caller. */
   constructor(command: RunningCommand, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
     this.#command = command;
     this.#journal = journal;
@@ -82,7 +82,12 @@ export class RunMessages {
 
   #send(message: Omit<RequestedTimer, 'delayMs'>): void {
     const { run, timers } = this.#command;
-    timers.schedule(run.position.time, { delayMs: 0, onBehalfOf: this.#onBehalfOf, ...message });
+    timers.schedule(run.position.time, {
+      delayMs: 0,
+      continuesCall: true,
+      onBehalfOf: this.#onBehalfOf,
+      ...message,
+    });
   }
 }
 

@@ -46,7 +46,7 @@ export class RunTimer {
    * Makes the timer fire at `wakeMs` at the latest. An earlier timer stays: when it fires, the run finds no step due,
    * and sets the timer again.
    *
-   * @param onBehalfOf The owner of the timer. `undefined` makes the timer new work of the running command's caller.
+   * @param onBehalfOf The principal of the timer. `undefined` makes the timer new work of the running command's caller.
    */
   wakeBy(wakeMs: number, onBehalfOf: LoggedPrincipal | undefined): void {
     const { timer } = this.#record;
@@ -69,7 +69,13 @@ export class RunTimer {
     this.cancel();
     // Rounding down would make the timer fire before the step is due.
     const delayMs = Math.ceil(exactDelayMs);
-    const id = this.#command.timers.schedule(this.#nowMs, { delayMs, method: RESUME, args: [], ...options });
+    const id = this.#command.timers.schedule(this.#nowMs, {
+      delayMs,
+      method: RESUME,
+      args: [],
+      continuesCall: true,
+      ...options,
+    });
     this.#record.timer = { id, dueMs: this.#nowMs + delayMs };
   }
 }

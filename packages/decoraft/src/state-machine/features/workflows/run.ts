@@ -5,9 +5,10 @@
  * signal, and send the run a message that calls `advance`. So no bug of the workflow can roll back the record of
  * a charge. Events that arrive together share one such message.
  */
-import { ANONYMOUS, type LoggedPrincipal } from '../../../base/index.js';
+import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../../../base/index.js';
 import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
+import { findCallOwner } from '../../replica/attribution.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
@@ -67,7 +68,8 @@ export class Run {
     if (this.record.journal) return this.#repeatStart(this.record.journal, args, parent);
     // Encoding checks the size.
     this.codec.encode(args, 'the arguments');
-    const principal = copyLoggedPrincipal(run.position.principal);
+    const { principal: caller } = run.position;
+    const principal = copyLoggedPrincipal(caller && { ...caller, owner: findCallOwner(run.position) });
     const journal = this.#createJournal({ args, principal, seed, parent, continued: undefined }, this.#nowMs);
     // An early signal may have set the timer that removes the entity.
     this.#timer.cancel();
@@ -211,7 +213,7 @@ export class Run {
     if (journal.stuckMs > this.#nowMs + 2 * STUCK_AFTER_MS) journal.stuckMs = this.#nowMs + STUCK_AFTER_MS;
   }
 
-  /** @param onBehalfOf The owner of the messages and the timer. `undefined` makes them new work of the caller. */
+  /** @param onBehalfOf The principal of the messages and the timer. `undefined` makes them new work of the caller. */
   #execute(journal: Journal, onBehalfOf: LoggedPrincipal | undefined): void {
     const { codec, command, record } = this;
     const messages = new RunMessages(command, journal, onBehalfOf);
@@ -285,7 +287,7 @@ export class Run {
     if (parent?.uuid === journal.uuid)
       throw createRejection('run-exists', 'a run cannot be its own child; choose another ID, or omit it');
     const hasSameArguments = getStartHash(journal) === hashString(canonicalKey(args));
-    const hasSameCaller = journal.principal?.id === this.command.run.position.principal?.id;
+    const hasSameCaller = getActor(journal.principal) === getActor(this.command.run.position.principal);
     const hasOtherParent = parent && journal.parent && !hasEnded(status);
     if (!hasSameArguments || !hasSameCaller || hasOtherParent)
       throw createRejection(
@@ -321,7 +323,7 @@ export class Run {
     return new RunMessages(this.command, journal, this.#getStarter(journal));
   }
 
-  /** Returns the owner of the messages and the timer of a run that has started. */
+  /** Returns the principal of the messages and the timer of a run that has started. */
   #getStarter(journal: Journal): LoggedPrincipal | undefined {
     // A run that began without authentication has no starter. If the current caller has a principal, the run
     // continues as `ANONYMOUS`. Otherwise its steps would run with the rights of the sender of a signal.
@@ -338,5 +340,5 @@ function getStartHash({ args, continued }: Journal): string {
 function copyLoggedPrincipal(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
   if (!principal) return undefined;
   const { id, quotas, roles } = principal;
-  return quotas ? { id, roles: [...roles], quotas: { ...quotas } } : { id, roles: [...roles] };
+  return withAttribution({ id, roles: [...roles], ...(quotas && { quotas: { ...quotas } }) }, principal);
 }

@@ -3,7 +3,7 @@
  * reasons. It has the class of the run's release, while the entity has the current class. And it has no
  * access to the running command, so the workflow cannot cause an effect that each replay would repeat.
  */
-import { ANONYMOUS, copyPrincipal, DecoraftError, keyToBytes } from '../../../base/index.js';
+import { ANONYMOUS, copyPrincipal, DecoraftError, getActor, keyToBytes } from '../../../base/index.js';
 import {
   type CommandContext,
   getRunning,
@@ -27,6 +27,8 @@ export class WorkflowContext implements Running {
   readonly steps: StepFactory;
   /** The end of the last step that the workflow has received, or else the start of its journal. */
   timeMs: number;
+  /** The owner that the workflow has declared so far. `Execution` passes it to the command. */
+  owner: string | undefined;
   readonly sources: Sources;
   readonly #constants: Pick<CommandContext, 'principal' | 'random' | 'randomUUID'>;
 
@@ -51,6 +53,10 @@ export class WorkflowContext implements Running {
     return this.refuseEffect();
   }
 
+  declareOwner(owner: string): void {
+    this.owner = owner;
+  }
+
   refuseEffect(): never {
     return this.steps.ledger.refuse(
       'a workflow only acts through steps; use yield* with this.call(…) or this.sleep(…), and throw to end it',
@@ -68,7 +74,7 @@ export function createWorkflowInstance(
   setKey(instance, id);
   setRunning(instance, context);
   // The getter `Workflow.startedBy` reads the journal, which this instance does not have.
-  Object.defineProperty(instance, 'startedBy', { value: journal.principal?.id });
+  Object.defineProperty(instance, 'startedBy', { value: getActor(journal.principal) });
   return Object.defineProperties(instance, getTrackedHelpers(type));
 }
 

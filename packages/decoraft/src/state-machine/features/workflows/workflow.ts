@@ -5,7 +5,7 @@
  * `Run`. Other instances only exist for one replay: the user's `run` method executes on them, and uses the protected
  * methods to create steps (see `workflow-instance.ts`).
  */
-import { areEqualBytes, DecoraftError, getUser, type Principal } from '../../../base/index.js';
+import { areEqualBytes, DecoraftError, getActor, getUser, type Principal } from '../../../base/index.js';
 import { hasEnded, type RunState, type RunStatus } from '../../../protocol/index.js';
 import {
   cmd,
@@ -177,7 +177,7 @@ export abstract class Workflow extends StateMachine {
 
   /** The ID of the principal that has called `start`. `undefined` before the start, or without authentication. */
   get startedBy(): string | undefined {
-    return this.$run.journal?.principal?.id;
+    return getActor(this.$run.journal?.principal);
   }
 
   /**

@@ -40,7 +40,7 @@ export interface CommandObserver {
   ended(hasFailed: boolean): void;
 }
 
-/** Code of a machine that runs as a transaction: a `@cmd` method, or `sessionEnded()`. */
+/** Code of a machine that runs as a transaction: a `@cmd` method, or a hook such as `sessionEnded()`. */
 export interface CommandMethod {
   readonly machine: RunnableVersion;
   readonly name: string;
@@ -269,16 +269,16 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);
 }
 
-/**
- * Calls `sessionEnded()` of a machine. Throws like {@link callMethod}.
- *
- * @returns Whether the machine holds more items for the session.
- */
-export function callSessionEnded(self: RegisteredMachine, session: number, limit: number): boolean {
-  const where = `${self.name}.sessionEnded`;
-  const result = callMethod(self, 'sessionEnded', [session, limit], where);
+/** Calls a hook that runs like a command. Throws like {@link callMethod}. */
+export function callHook(
+  self: RegisteredMachine,
+  name: 'beforeErasure' | 'sessionEnded',
+  args: readonly unknown[],
+): unknown {
+  const where = `${self.name}.${name}`;
+  const result = callMethod(self, name, args, where);
   if (isThenable(result)) throw createPromiseError(where, 'it');
-  return result === 'more';
+  return result;
 }
 
 /** Returns the method or event of that name. */

@@ -14,7 +14,14 @@ import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { reportBug } from '../../state/bugs.js';
 import { Digest } from '../../state/digest.js';
 import { ABORTED } from '../../state/undo-log.js';
-import type { CommandCause, Delivery, DeliveryOutcome, Message, NewMessage } from '../messages/delivery.js';
+import {
+  type CommandCause,
+  type Delivery,
+  type DeliveryOutcome,
+  isHook,
+  type Message,
+  type NewMessage,
+} from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
@@ -36,7 +43,7 @@ import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import {
   type BoundOperation,
-  callSessionEnded,
+  callHook,
   type CommandMethod,
   describeCommand,
   getMachineMember,
@@ -134,6 +141,7 @@ export class CommandRunner {
       messages,
       quotas,
       getRun: () => this.#running!.run,
+      getNewOwner: () => this.#running!.newOwner,
     };
   }
 
@@ -219,7 +227,8 @@ export class CommandRunner {
       if (thrown === SUSPENDED) throw thrown;
       const reason = findObstacle(position) ?? thrown;
       const error = toErrorOutcome(codec, reason);
-      if (reason instanceof ShortageError) return { kind: 'no-room', error, shortage: reason.shortage };
+      if (reason instanceof ShortageError)
+        return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: position.nextPayer };
       // A valid call only fails before its start if its instance cannot run yet.
       const isTransient = hasStarted
         ? position.transientError !== undefined
@@ -248,7 +257,7 @@ export class CommandRunner {
     method: string,
     events?: readonly NewEvent[],
   ): void {
-    if (cause === 'session-end') return;
+    if (isHook(cause)) return;
     for (const sink of this.#options.features.sinks)
       if (sink.isActive) sink.assertRoom(machine, method, events, cause !== 'client');
   }
@@ -285,7 +294,8 @@ export class CommandRunner {
       name: 'sessionEnded',
       where: `${machine.name}.sessionEnded`,
       observer: dispatcher.observers.cmd?.(machine, 'sessionEnded'),
-      run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
+      run: (self) =>
+        codec.encode(callHook(self, 'sessionEnded', [session, limit]) === 'more' ? 'more' : undefined),
     };
     const position = this.nextPosition(session, principal, 'session-end');
     try {
@@ -486,7 +496,7 @@ export class CommandRunner {
             () => method.run(run.machine, args),
           )
         : method.run(run.machine, args);
-      const { eventDigest, isDestroyed, notifications } = running;
+      const { eventDigest, isDestroyed, newOwner, notifications } = running;
       // The result may have run code of the user, such as a getter.
       rethrowFault();
       // A user above its quota must be able to destroy an entity, even if that notifies another.
@@ -496,7 +506,7 @@ export class CommandRunner {
       if (obstacle) throw obstacle;
       if (notifications.length > 0 && run.machine.isTransactional)
         demand(run, () => this.#assertRoom(run.position, run.machine, method.name, notifications));
-      return { result, notifications, eventDigest, isDestroyed };
+      return { result, notifications, eventDigest, isDestroyed, newOwner };
     } finally {
       this.#running = undefined;
       setRunning(run.machine.instance, undefined);
@@ -546,5 +556,6 @@ export class CommandRunner {
 function digestExecution(digest: Digest, execution: CommandExecution, timers: MachineTimerScheduler): void {
   digest.addBytes(execution.result).addWord(Number(execution.isDestroyed));
   if (execution.eventDigest) digest.addWord(execution.eventDigest.value);
+  if (execution.newOwner !== undefined) digest.addText(execution.newOwner);
   timers.addRequestsTo(digest);
 }

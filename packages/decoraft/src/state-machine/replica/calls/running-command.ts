@@ -36,6 +36,8 @@ export interface CommandPosition {
    * cleanup, so it must be small, and happen once per instance.
    */
   cleanup?: 'begins' | 'continues';
+  /** Set if the command has scheduled a timer that a shared account pays for, and has room for: see `attribute`. */
+  nextPayer?: string | undefined;
   /** Set if the command runs for a message or a timer. */
   message?: Partial<Message>;
   /** See `UserCall.hasFullLimit`. */
@@ -69,6 +71,8 @@ export interface CommandExecution {
   readonly eventDigest: Digest | undefined;
   /** Whether the command has destroyed its entity. */
   readonly isDestroyed: boolean;
+  /** Set if the command has called `declareOwner`. */
+  readonly newOwner: string | undefined;
 }
 
 /** The hash of one part of a fingerprint, and the ID and number of a release that has it. */
@@ -99,6 +103,7 @@ export class RunningCommand implements Running {
   readonly notifications: Notification[] = [];
   eventDigest: Digest | undefined;
   isDestroyed = false;
+  newOwner: string | undefined;
   #context: CommandContext | undefined;
 
   constructor(run: CommandRun, group: CommandGroup) {
@@ -123,6 +128,16 @@ export class RunningCommand implements Running {
         `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
       );
     this.isDestroyed = true;
+  }
+
+  declareOwner(owner: string): void {
+    const { machine, position } = this.run;
+    if (!position.semantics.commands.hasAttribution) {
+      const message = `${machine.name}: declareOwner() needs version 7 of the semantics; finish the upgrade of all nodes`;
+      position.transientError ??= new DecoraftError('Unavailable', message);
+      throw position.transientError;
+    }
+    this.newOwner = owner;
   }
 
   /** Created on first use: most commands never read it. */

@@ -284,7 +284,7 @@ function isAsync(method: object): boolean {
   return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
 }
 
-type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'migrate';
+type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'beforeErasure' | 'migrate';
 
 /** The allowed kinds of function for each hook, by constructor name. */
 const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
@@ -292,6 +292,7 @@ const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
   restore: ['Function'],
   restored: ['Function'],
   sessionEnded: ['Function'],
+  beforeErasure: ['Function'],
   migrate: ['Function'],
 };
 
@@ -300,6 +301,7 @@ const WRONG_KIND_MESSAGE = {
   restore: 'is async or a generator: it must be synchronous, and read chunks with for … of',
   restored: 'is async: it must be synchronous',
   sessionEnded: 'is async: it must be synchronous',
+  beforeErasure: 'is async: it must be synchronous',
   migrate: 'is async: it must be synchronous',
 } as const;
 
@@ -309,6 +311,7 @@ const HOOK_OCCASION = {
   restore: 'when it restores a snapshot',
   restored: 'after it has restored a snapshot',
   sessionEnded: 'when a session ends',
+  beforeErasure: 'before it erases an entity',
   migrate: 'when the version changes',
 } as const;
 

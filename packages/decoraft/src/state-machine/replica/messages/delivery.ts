@@ -6,7 +6,11 @@ import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/i
 import type { Shortage } from '../shortage.js';
 
 /** The reason why a command runs. */
-export type CommandCause = 'client' | 'message' | 'timer' | 'session-end';
+export type CommandCause = 'client' | 'message' | 'timer' | 'session-end' | 'erasure';
+
+/** No limit refuses `sessionEnded()` and `beforeErasure()`, because they can neither wait nor be repeated. */
+export const isHook = (cause: CommandCause): cause is 'session-end' | 'erasure' =>
+  cause === 'session-end' || cause === 'erasure';
 
 /** A single machine, or one of the instances of a machine. */
 export interface Address {
@@ -65,7 +69,13 @@ export type DeliveryFailure =
   /** The command needs other code, or an index that is being built. It has had no effect, and can run again. */
   | { readonly kind: 'transient'; readonly error: MessageError }
   /** The command does not fit, now or ever. It has had no effect. */
-  | { readonly kind: 'no-room'; readonly error: MessageError; readonly shortage: Shortage }
+  | {
+      readonly kind: 'no-room';
+      readonly error: MessageError;
+      readonly shortage: Shortage;
+      /** See `CommandPosition.nextPayer`. */
+      readonly nextPayer?: string | undefined;
+    }
   /** The call is invalid, or the method has thrown. */
   | { readonly kind: 'failed'; readonly error: MessageError; readonly thrown: unknown };
 
@@ -87,6 +97,8 @@ export interface Delivery {
   ): Shortage | undefined;
   /** Accepts the messages of a command that has succeeded. */
   send(messages: readonly NewMessage[], sender: Address): void;
+  /** See `Message.sender`. */
+  formatAddress(address: Address): string;
   /** Retries the messages and timers that wait for this receiver. */
   wake(receiver: Address): void;
   /** Returns a timer that is due but has not run yet. Its owner can still cancel it. */
@@ -107,7 +119,7 @@ export function getAllowance(
   defaultLimit = limit,
 ): number {
   if (cause === 'client') return limit;
-  return cause === 'session-end' ? Infinity : overdraft * Math.max(limit, defaultLimit);
+  return isHook(cause) ? Infinity : overdraft * Math.max(limit, defaultLimit);
 }
 
 /** A timer or message. */

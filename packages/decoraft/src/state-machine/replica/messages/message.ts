@@ -41,7 +41,9 @@ export function tally(
   { args, key = '', principal, reply, sender }: Message,
   change: 1 | -1,
 ): void {
-  const principalBytes = principal?.roles.reduce((sum, role) => sum + role.length, principal.id.length) ?? 0;
+  const idBytes =
+    (principal?.id.length ?? 0) + (principal?.actor?.length ?? 0) + (principal?.owner?.length ?? 0);
+  const principalBytes = principal?.roles.reduce((sum, role) => sum + role.length, idBytes) ?? 0;
   backlog.count += change;
   backlog.bytes +=
     change * (args.length + key.length + sender.length + principalBytes + (reply?.args.length ?? 0));

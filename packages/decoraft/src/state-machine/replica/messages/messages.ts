@@ -31,7 +31,7 @@
  * - `capacity.ts`: the limits on sending, and the end of a wait.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  */
-import { getUser } from '../../../base/index.js';
+import { getActor, getUser, withAttribution } from '../../../base/index.js';
 import type {
   MachineId,
   MessageError,
@@ -156,14 +156,14 @@ export class Messages implements Delivery {
     sender: Address,
   ): Shortage | undefined {
     if (cause === 'client')
-      return this.capacity.checkClient(receiver, uncommitted, this.#formatAddress(sender));
+      return this.capacity.checkClient(receiver, uncommitted, this.formatAddress(sender));
     // `sessionEnded()` has no limit, because it cannot wait: see `getAllowance`.
     return this.#running && this.capacity.checkAccepted(this.#running, receiver, uncommitted);
   }
 
   /** @param cause The letter whose command has sent the messages, if any. */
   send(messages: readonly NewMessage[], from: Address, cause = this.#running): void {
-    const sender = this.#formatAddress(from);
+    const sender = this.formatAddress(from);
     // Only a message continues a chain. Each message of a client or timer begins its own.
     const previous = cause?.timer === undefined ? cause : undefined;
     for (const { args, isGuarded, key, machine, operation, principal, reply } of messages) {
@@ -510,6 +510,7 @@ export class Messages implements Delivery {
 
   /** Makes the first letter of a mailbox wait, holds it, or keeps it as a dead letter. */
   #handleFailure(mailbox: Mailbox, failure: DeliveryFailure): void {
+    if (this.#passToNextPayer(mailbox, failure)) return;
     const { state } = this;
     const letter = mailbox.first;
     const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
@@ -532,6 +533,18 @@ export class Messages implements Delivery {
       state.addDeadLetter(dead);
       state.mailboxes.shift(mailbox);
     }
+  }
+
+  /** The first round of a shared, recurring timer must not wait for the quota of the user who has started it. */
+  #passToNextPayer(mailbox: Mailbox, failure: DeliveryFailure): boolean {
+    const { message } = mailbox.first;
+    const { principal: user, timer } = message;
+    const lacksQuota = failure.kind === 'no-room' && failure.shortage.need.kind === 'quota';
+    if (!lacksQuota || failure.nextPayer === undefined || !user || timer === undefined) return false;
+    const principal = withAttribution({ ...user, id: failure.nextPayer }, { actor: getActor(user) });
+    this.state.mailboxes.shift(mailbox);
+    this.state.mailboxes.add(this.#createLetter({ ...message, principal }));
+    return true;
   }
 
   #waitFor(need: Need, mailbox: Mailbox, reason: MessageError): void {
@@ -658,7 +671,7 @@ export class Messages implements Delivery {
       operation,
       args,
       key,
-      sender: this.#formatAddress({ machine, key }),
+      sender: this.formatAddress({ machine, key }),
       timeMs: dueMs,
       timer: id,
       chain: 0,
@@ -669,7 +682,7 @@ export class Messages implements Delivery {
   }
 
   /** Returns `machine`, or `machine/key` for an entity. */
-  #formatAddress({ key, machine }: Address): string {
+  formatAddress({ key, machine }: Address): string {
     const { machines } = this.#core;
     const known = machines.findTable(machine) ?? machines.removals.get(machine);
     // Mailboxes keep the order of each sender by this text, so it must not change with the registered name.

@@ -1,0 +1,122 @@
+/** Calls `beforeErasure()`. No outcome of that method stops an erasure. */
+import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../../base/index.js';
+import { type EntityAddress, type MachineId, type MessageError, readMany } from '../../../protocol/index.js';
+import { hashString } from '../../../rows/index.js';
+import { callHook, type CommandMethod } from '../../replica/calls/operation.js';
+import { toErrorOutcome } from '../../replica/entry-result.js';
+import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import type { PausableWork } from '../../replica/pausable.js';
+import type { Feature } from '../../replica/seams.js';
+import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import { type ErasableReplica, findStore } from './search.js';
+
+/** Not the operator, whose rights would pass to runs with arguments that the erased user has chosen. */
+const ERASURE: Principal = { id: 'decoraft:erasure', roles: [] };
+
+const SKIPPED: MessageError = {
+  code: 'ResourceExhausted',
+  message:
+    'beforeErasure() was skipped, because it has just exceeded a limit in another entity of this machine',
+};
+
+const EARLIER = "beforeErasure() has failed in an earlier attempt; the leader's log has the error";
+
+/** An entity that was erased although its `beforeErasure()` has failed, and so has sent no message. */
+export interface FailedCleanup {
+  readonly group: string;
+  readonly machine: string;
+  readonly key: string;
+  /** The code and the text of the error. */
+  readonly error: string;
+}
+
+export type CleanupFailures = readonly Omit<FailedCleanup, 'group'>[];
+
+export class Cleanups implements Feature {
+  readonly section: Section = {
+    name: 'cleanups',
+    save: () => this.#save(),
+    decode: (data) => {
+      const reader = data && new ByteReader(data.head);
+      const codes = reader ? readMany(reader, () => [reader.text(), reader.text()] as const) : [];
+      return () => (this.#errorCodes = new Map(codes));
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly #replica: ErasableReplica;
+  /**
+   * The latest failures, by the hash of their entity, the oldest first. A slow cleanup makes the operator's client
+   * repeat its request. The entity is gone by then, but the response must still report the failure.
+   */
+  #errorCodes = new Map<string, string>();
+
+  constructor(replica: ErasableReplica) {
+    this.#replica = replica;
+  }
+
+  *run(entities: readonly EntityAddress[]): PausableWork<CleanupFailures> {
+    const replica = this.#replica;
+    const failures: CleanupFailures[number][] = [];
+    // Each endless loop pauses the group for the whole time limit of a call.
+    const faulty = new Set<MachineId>();
+    for (const { key, machine } of entities) {
+      const store = findStore(replica, machine);
+      if (!store?.machine.instance.beforeErasure) continue;
+      const { name } = store.machine;
+      const hash = hashString(`${machine}/${key}`);
+      if (!replica.features.ownership.holds(key) || !store.readRecord(key)) {
+        const code = this.#errorCodes.get(hash);
+        if (code) failures.push({ machine: name, key, error: `${code}: ${EARLIER}` });
+        continue;
+      }
+      const error = faulty.has(machine)
+        ? SKIPPED
+        : yield* replica.calls.step(() => runHook(replica, store.machine, key));
+      this.#record(hash, name, error);
+      if (error) failures.push({ machine: name, key, error: `${error.code}: ${error.message}` });
+      if (error?.code === 'ResourceExhausted') faulty.add(machine);
+      yield;
+    }
+    return failures;
+  }
+
+  #record(hash: string, machine: string, error: MessageError | undefined): void {
+    const { effects, semantics, visibleIndex: index } = this.#replica;
+    this.#errorCodes.delete(hash);
+    if (!error) return;
+    const { code, message } = error;
+    effects.addEffects([{ kind: 'cleanup-failed', index, machine, code, message }]);
+    this.#errorCodes.set(hash, code);
+    const [oldest] = this.#errorCodes.keys();
+    if (this.#errorCodes.size > semantics.erasures.maxFailedCleanups) this.#errorCodes.delete(oldest!);
+  }
+
+  #save(): SectionData | undefined {
+    if (this.#errorCodes.size === 0) return undefined;
+    const writer = new ByteWriter().u32(this.#errorCodes.size);
+    for (const [hash, code] of this.#errorCodes) writer.text(hash).text(code);
+    return { head: writer.finish() };
+  }
+}
+
+function runHook(replica: ErasableReplica, machine: RunnableVersion, key: string): MessageError | undefined {
+  const { codec, commands, dispatcher, machines } = replica;
+  const name = 'beforeErasure';
+  const method: CommandMethod = {
+    machine,
+    name,
+    where: `${machine.name}.${name}`,
+    observer: dispatcher.observers.cmd?.(machine, name),
+    run(self) {
+      callHook(self, name, []);
+      return codec.encode(undefined);
+    },
+  };
+  const position = commands.nextPosition(undefined, ERASURE, 'erasure');
+  try {
+    machines.getInstances(machine.id).change(key, commands.execute, method, NO_BYTES, position);
+    return undefined;
+  } catch (thrown) {
+    return toErrorOutcome(codec, thrown);
+  }
+}
