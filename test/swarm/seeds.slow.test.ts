@@ -54,6 +54,12 @@ test.each(seeds(1))('erased entities stay erased, also in a split: seed %i', { t
   expectNoViolation(seed, 'erasures splits nodes=4 maxSplits=1 durationMs=3000', 'kill transfer snapshot'),
 );
 
+test.each(seeds(1))(
+  'the export and the erasure of a user spare all others: seed %i',
+  { tags: 'long' },
+  (seed) => expectNoViolation(seed, 'owners pauses durationMs=3000', 'transfer snapshot'),
+);
+
 test.each(seeds(1))('no member considers itself online while others see it offline: seed %i', (seed) =>
   expectNoViolation(seed, 'members', NETWORK_FAULTS),
 );

@@ -2,6 +2,8 @@ import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
 const test = 'test/erasure/erase.slow.test.ts';
+const OWNERS = 'test/erasure/owners.slow.test.ts';
+const TIMERS = 'test/erasure/shared-timers.slow.test.ts';
 
 export const ERASURES: readonly Mutation[] = [
   {
@@ -17,5 +19,62 @@ export const ERASURES: readonly Mutation[] = [
     file: `${SOURCES}/replay/erase-again.ts`,
     find: 'erasures.memory.getTimeMs(fingerprint) < timeMs',
     replace: 'erasures.memory.getTimeMs(fingerprint) <= timeMs',
+  },
+  {
+    name: 'attribution: ownership passes through a shared entity',
+    focus: 'owners',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/replica/attribution.ts`,
+    find: 'callOwner === declaredOwner ? callOwner : undefined',
+    replace: 'callOwner',
+  },
+  {
+    name: 'attribution: a shared clock keeps its first user',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/replica/attribution.ts`,
+    find: "(isShared && cause === 'timer')",
+    replace: "(isShared && cause === 'erasure')",
+  },
+  {
+    name: 'attribution: each shared entity has its own quotas',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/replica/attribution.ts`,
+    find: 'toSharedAccount(principal.id)',
+    replace: 'toSharedAccount(requester.formatAddress())',
+  },
+  {
+    name: 'attribution: the first round of a shared clock waits for its user',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/replica/timer-scheduler.ts`,
+    find: 'shortage ? undefined : payer.id',
+    replace: 'undefined',
+  },
+  {
+    name: 'attribution: a step has the rights of its payer',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/features/access/entity-access.ts`,
+    find: 'method, copyPrincipal(user))',
+    replace: 'method, user)',
+  },
+  {
+    name: 'attribution: a message loses its owner between parts',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/split/messages.ts`,
+    find: 'withAttribution(message.principal, attribution)',
+    replace: 'message.principal',
+  },
+  {
+    name: 'erasure: the messages to other users are deleted',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/semantics/version-7.ts`,
+    find: 'deletesCausedLetters: false',
+    replace: 'deletesCausedLetters: true',
+  },
+  {
+    name: 'erasure: a response to a cleanup causes another cleanup',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/erasure/feature.ts`,
+    find: ' && !erasure.skipsCleanup',
+    replace: '',
   },
 ];

@@ -23,6 +23,7 @@ import { members } from './members.js';
 import { messages } from './messages.js';
 import { namedSubscriptions } from './named-subscriptions.js';
 import { oddValues } from './odd-values.js';
+import { owners } from './owners.js';
 import { pauses } from './pauses.js';
 import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
@@ -72,6 +73,7 @@ export const FEATURES: readonly Feature[] = [
   limits,
   quotas,
   access,
+  owners,
   fullNodes,
   history,
   drains,
