@@ -65,6 +65,7 @@ export const ERASURES: readonly Mutation[] = [
   },
   {
     name: 'erasure: the messages to other users are deleted',
+    focus: 'owners',
     test: OWNERS,
     file: `${SOURCES}/state-machine/semantics/version-7.ts`,
     find: 'deletesCausedLetters: false',

@@ -15,7 +15,7 @@ import {
   MAX_ERASED_ENTITIES,
 } from '../../protocol/index.js';
 import type { FailedCleanup, Finding } from '../../state-machine/features/erasure/index.js';
-import { assertKnowsOwners, checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
+import { assertTracksOwners, checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
 import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 
 const MAX_ROUNDS = 5;
@@ -134,7 +134,7 @@ export class Eraser {
   async *#walk(part: string): AsyncGenerator<string> {
     yield part;
     const description = await this.#call(part, 'describe');
-    assertKnowsOwners(part, description);
+    assertTracksOwners(part, description);
     for (const child of description.children) yield* this.#walk(child);
   }
 

@@ -86,7 +86,7 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
       const { copy, lastNumber, links, purge } = split.state;
       const singles = listMachines().filter(({ machine }) => !entities.stores.has(machine));
       return {
-        hasAttribution: replica.semantics.commands.hasAttribution,
+        hasAttribution: tracksOwners(node),
         singleMachines: singles.map(({ name }) => name),
         namedSubscriptions: replica.named.all.map(({ name }) => name),
         otherHistories: options.backup?.otherHistories ?? [],
@@ -131,7 +131,7 @@ async function erase(
   request: EraseRequest,
 ) {
   checkTargets(request);
-  assertKnowsOwners(host.group, node.replica.semantics.commands);
+  assertTracksOwners(host.group, { hasAttribution: tracksOwners(node) });
   const { entities, principals, timeMs = Math.ceil(node.logClock.now()) } = request;
   const record = { timeMs, fingerprints: [...principals, ...entities].map(getErasureFingerprint) };
   const replyGraceMs = Math.min(maxHistoryMs, MAX_REPLY_GRACE_MS);
@@ -158,7 +158,14 @@ async function erase(
   };
 }
 
-export function assertKnowsOwners(
+/** A new group has the oldest semantics until its first entry, but no data. */
+function tracksOwners({ replica }: RaftNode): boolean {
+  return (
+    replica.semantics.commands.hasAttribution || replica.machines.activations.semanticsVersion === undefined
+  );
+}
+
+export function assertTracksOwners(
   group: string,
   { hasAttribution }: { readonly hasAttribution: boolean },
 ): void {
