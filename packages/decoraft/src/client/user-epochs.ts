@@ -21,7 +21,7 @@ interface User {
 }
 
 /**
- * The epochs of the users as whom a backend acts. Each user has its own session, batches and streams, so a user
+ * The epochs of the users that `actAs` names. Each user has its own session, batches and streams, so a user
  * that the nodes refuse or slow down holds up no other. Only the users with current or recent work take memory.
  */
 export class UserEpochs {

@@ -65,7 +65,7 @@ export interface GroupCallContext {
   readonly ports: RetryPorts;
   readonly seen: LastSeenIndex;
   readonly contracts: ContractNegotiator;
-  /** The user as whom a backend acts, for `addUser`. Every request must name it. */
+  /** The user that `actAs` names, for `addUser`. Every request must name it. */
   readonly user?: string | undefined;
   /** Aborts at a reset. No request may follow, because the channels then belong to another user or cluster. */
   readonly ended: AbortSignal;

@@ -73,7 +73,7 @@ import type { MembershipChanger } from './membership-changer.js';
  * same ID, and a later cluster of the same list has another. A founder that finds the cluster running takes its ID.
  *
  * Two founders compute different IDs if a third replaces its disk between their surveys. So from its first query
- * until its round has failed, a node only agrees to its own ID. Of two such founders, the later one is refused.
+ * until its round has failed, a node only agrees to its own ID. The later of two such founders is refused.
  */
 
 /** Query of a node with an empty disk to the other nodes of its list. */

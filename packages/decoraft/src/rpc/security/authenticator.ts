@@ -72,7 +72,7 @@ export interface SecurityOptions extends AccessRules {
   /**
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and
    * fast. If it returns true or throws, the connection ends with its calls and event streams. The sessions of
-   * a revoked principal end within 30 s, whatever their timeout. For a user as whom a backend acts, it is
+   * a revoked principal end within 30 s, whatever their timeout. For a user that `actAs` names, it is
    * called for each request, and every second for each open stream.
    *
    * @param token Lets you revoke one token, or all that were issued before a time. `undefined` for a client

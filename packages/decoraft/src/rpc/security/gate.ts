@@ -138,7 +138,7 @@ export class Visitor {
     return new Pass(this.#gate, caller, isActing);
   }
 
-  /** Returns `Unauthenticated` if the user as whom this backend acts is revoked. */
+  /** Returns `Unauthenticated` if the user that this backend has named is revoked. */
   findRevocation({ principal }: AuthenticatedCaller): DecoraftError | undefined {
     const reason = this.#gate.authenticator!.findRevocation(principal);
     return reason === undefined ? undefined : new DecoraftError('Unauthenticated', reason);

@@ -168,7 +168,7 @@ export class Dispatcher {
     }
   }
 
-  /** Ends the streams of revoked users as whom a backend acts. The connection stays open for the others. */
+  /** Ends the streams of a backend's revoked users. The connection stays open for the others. */
   stopRevokedStreams(): void {
     for (const [requestId, { call }] of this.#streams) {
       const revocation = call.pass.isActing && this.#visitor.findRevocation(call.pass.caller!);
