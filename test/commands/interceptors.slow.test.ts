@@ -149,7 +149,7 @@ describe('metadata', () => {
     const expected = { tenant: 'mine', token: 'two', 'trace-id': 'ü' };
     const calls = requests.filter(({ context }) => context.metadata['token'] === 'two');
     expect(calls.map(({ context, method }) => [method, { ...context.metadata }])).toEqual([
-      ['propose', expected],
+      ['propose', { ...expected, 'decoraft-cluster': expect.any(String) }],
       ['query', expected],
     ]);
     const mirrored = await cluster.service('mirror').call('look', [], { metadata: { a: 'b' } });
