@@ -12,7 +12,7 @@ export interface Clock {
   now(): number;
   /** Monotonic time in milliseconds, from an arbitrary start. */
   monotonicMs(): number;
-  /** The processor time of the process in milliseconds. Without it, quotas charge the elapsed time. */
+  /** Simulates the processor time of the process, in milliseconds, for quotas. By default, all time counts. */
   cpuMs?(): number;
   /** Calls `callback` once, after at least `delayMs`, and never synchronously. */
   after(delayMs: number, callback: () => void): Timer;
@@ -22,10 +22,6 @@ export interface Clock {
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonicMs: () => performance.now(),
-  cpuMs() {
-    const { system, user } = process.cpuUsage();
-    return (system + user) / 1_000;
-  },
   after(delayMs, callback) {
     const handle = setTimeout(callback, delayMs);
     return { cancel: () => clearTimeout(handle) };
