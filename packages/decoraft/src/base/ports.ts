@@ -12,7 +12,7 @@ export interface Clock {
   now(): number;
   /** Monotonic time in milliseconds, from an arbitrary start. */
   monotonicMs(): number;
-  /** Simulates the processor time of the process, in milliseconds, for quotas. By default, all time counts. */
+  /** The processor time of the process in milliseconds, for quotas. A server adds it to the system's clock. */
   cpuMs?(): number;
   /** Calls `callback` once, after at least `delayMs`, and never synchronously. */
   after(delayMs: number, callback: () => void): Timer;

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from '../../base/index.js';
+import type { Clock } from '../../base/index.js';
 
 /** Reading the processor time is a system call. So a reading serves for this long, and shorter work needs none. */
 const RESOLUTION_MS = 1;
@@ -26,15 +26,10 @@ export class WorkTimer {
     const timeMs = this.#clock.monotonicMs();
     if (timeMs - this.#readAtMs >= RESOLUTION_MS) {
       this.#readAtMs = timeMs;
-      this.#cpuMs = this.#clock === systemClock ? readProcessCpuMs() : (this.#clock.cpuMs?.() ?? timeMs);
+      this.#cpuMs = this.#clock.cpuMs?.() ?? timeMs;
     }
     return { timeMs, cpuMs: this.#cpuMs };
   }
-}
-
-function readProcessCpuMs(): number {
-  const { system, user } = process.cpuUsage();
-  return (system + user) / 1_000;
 }
 
 /** Returns the processor time between two starts. The elapsed time limits it, because other threads count too. */

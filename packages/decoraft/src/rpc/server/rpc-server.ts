@@ -155,7 +155,8 @@ export class RpcServer {
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
     this.#routes = new HttpRoutes(new ThrottledLogger(logger, clock));
-    const accounts = new Accounts(options.quotas, clock, new ThrottledLogger(logger, clock));
+    const workClock = clock === systemClock ? { ...clock, cpuMs: readCpuMs } : clock;
+    const accounts = new Accounts(options.quotas, workClock, new ThrottledLogger(logger, clock));
     const gate = new Gate(authenticator, accounts, limits);
     const sockets = webSocketListener({
       origins,
@@ -473,4 +474,9 @@ export class RpcServer {
     for (const connection of this.#connections) if (!connection.isIdle) return;
     this.#drained.resolve();
   }
+}
+
+function readCpuMs(): number {
+  const { system, user } = process.cpuUsage();
+  return (system + user) / 1_000;
 }
