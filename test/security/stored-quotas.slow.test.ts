@@ -57,13 +57,14 @@ describe('holdings', () => {
     expect(() => log.run(eve, hoard('a', 'post', 'd', 1))).toThrow('quota of 2 entities');
   });
 
-  test('a user above storedBytes can send short messages, up to one and a half times the quota', () => {
+  test('a user whose messages are refused above storedBytes can still send a shorter one', () => {
     const log = new UserLog();
-    log.run(createUser('eve'), hoard('a', 'add', 'x', 14_000));
-    const post = (storedBytes: number) =>
-      log.run(createUser('eve', { storedBytes }), hoard('a', 'post', 'b', 1));
-    post(10_000);
-    expect(() => post(9_000)).toThrow('quota of 9000 storedBytes');
+    log.run(createUser('eve'), hoard('a', 'add', 'x', 17_000));
+    const post = (storedBytes: number, to: string) =>
+      log.run(createUser('eve', { storedBytes }), hoard('a', 'post', to, 1));
+    expect(() => post(10_000, 'b'.repeat(100))).toThrow(/quota of 10000 storedBytes.*commandsThatAddData/);
+    post(10_000, 'b');
+    expect(() => post(8_000, 'b')).toThrow('quota of 8000 storedBytes');
   });
 
   test('the writers of a shared entity pay for their own bytes', () => {

@@ -6,7 +6,7 @@
  * commands that would send more. With a quota of 10 MB:
  *
  * - Above 10 MB, the user's commands are refused if they add data, or send a message with data.
- * - Above 15 MB, they can no longer send a short message, which might have deleted data elsewhere.
+ * - Between 10 and 20 MB, they can only send ever shorter messages, which may delete data elsewhere.
  * - Above 20 MB, its timers wait if they add data, and so do messages that add far more than they carry.
  * - Above 25 MB, its commands cannot even send to a receiver that declares that it adds nothing.
  * - Above 30 MB, all its messages wait if they add data. Only work that multiplies gets that far.
@@ -41,6 +41,17 @@ export function isLight(
   const addedPerKib = added / weighCall(message);
   if (isSize(holding)) return addedPerKib <= light.bytes;
   return addedPerKib <= (holding === 'messages' ? light.messages : light.others);
+}
+
+/**
+ * Returns the multiple of a quota up to which a user may send a short message. The shorter, the higher: a user that
+ * has sent `put(id, text)` until it was refused can still send `delete(id)`.
+ */
+export function getShortOverdraft(
+  argumentBytes: number,
+  { shortBytes, stopsAt }: NonNullable<Semantics['quotas']['debts']>,
+): number {
+  return stopsAt.empty - ((stopsAt.empty - stopsAt.ordinary) * argumentBytes) / shortBytes;
 }
 
 export function isSize(holding: QuotaNeed['holding']): boolean {

@@ -24,7 +24,14 @@ import {
 } from '../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
 import type { CommandPosition } from './calls/running-command.js';
-import { DEBT_HOLDINGS, type DebtHolding, isLight, isSize, type Sending } from './debts.js';
+import {
+  DEBT_HOLDINGS,
+  type DebtHolding,
+  getShortOverdraft,
+  isLight,
+  isSize,
+  type Sending,
+} from './debts.js';
 import { SUSPENDED } from './entry-result.js';
 import type { Capacity } from './messages/capacity.js';
 import { isHook, type Message, weighCall } from './messages/delivery.js';
@@ -40,6 +47,8 @@ import type { Semantics } from '../semantics/versions.js';
 
 /** A list for operators looks at this many users of each store. */
 const MAX_SCANNED_USERS = 10_000;
+
+const DECLARE_ADDITIONS = 'if this message deletes data, let its receiver list its commandsThatAddData';
 
 /** The parts of a command that decide about its limits. */
 type Claimant = Pick<CommandPosition, 'cause' | 'cleanup' | 'principal'>;
@@ -236,7 +245,7 @@ export class GroupLedger {
       );
     }
 
-    const { harmless, ordinary, short } = debts.stopsAt;
+    const { harmless, ordinary } = debts.stopsAt;
     const mayDelete = hasFewMessages && !sending.addsData && sending.argumentBytes <= debts.shortBytes;
     // The commands of one entry all run before their messages, so the data in those messages must count already.
     const pendingBytes = this.#core.messages.state.mailboxes.argumentBytesByUser.get(principal.id);
@@ -246,14 +255,18 @@ export class GroupLedger {
         return this.#checkAllParts(holding, { ...need, overdraft: harmless, room: null });
       if (!mayDelete || holding === 'entities') return this.#checkAllParts(holding, need);
       return (
-        this.#checkAllParts(holding, { ...need, overdraft: short }) ??
-        this.#check({ ...need, overdraft: debts.shortStopsAtShare, limit: null })
+        this.#checkAllParts(holding, {
+          ...need,
+          overdraft: getShortOverdraft(sending.argumentBytes, debts),
+        }) ?? this.#check({ ...need, overdraft: debts.shortStopsAtShare, limit: null })
       );
     };
     for (const holding of DEBT_HOLDINGS) {
       const shortage = check(holding);
+      if (!shortage) continue;
+      const hint = sending.addsData === undefined ? `; ${DECLARE_ADDITIONS}` : '';
       // The debt comes from earlier commands, so this one may fit later.
-      if (shortage) return { ...shortage, isTooLarge: false };
+      return { ...shortage, message: shortage.message + hint, isTooLarge: false };
     }
     return undefined;
   }

@@ -12,8 +12,8 @@ const MIB = 1_024 * KIB;
 const HOUR_MS = 3_600_000;
 
 interface DebtRules {
-  /** The multiple of a quota above which a user can start no more messages of each kind. */
-  readonly stopsAt: Readonly<Record<'ordinary' | 'short' | 'harmless', number>>;
+  /** The multiple of a quota above which a user can start no more messages of each kind: see `getShortOverdraft`. */
+  readonly stopsAt: Readonly<Record<'ordinary' | 'empty' | 'harmless', number>>;
   /** The same for a short message and the user's share of a room. Below the multiple at which messages wait. */
   readonly shortStopsAtShare: number;
   /** The most encoded arguments of a short message, including the key of its receiver. */

@@ -18,7 +18,7 @@ export const VERSION_7: typeof VERSION_6 = {
   quotas: {
     ...VERSION_6.quotas,
     stopsAt: { ...VERSION_6.quotas.stopsAt, lightMessage: 3 },
-    debts: { stopsAt: { ordinary: 1, short: 1.5, harmless: 2.5 }, shortStopsAtShare: 1.1, shortBytes: 256 },
+    debts: { stopsAt: { ordinary: 1, empty: 2, harmless: 2.5 }, shortStopsAtShare: 1.1, shortBytes: 256 },
   },
   erasures: { ...VERSION_6.erasures, deletesCausedLetters: false },
   workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
