@@ -49,7 +49,7 @@ const REFUSED = [
 ] as const;
 
 /** Each class has one line, from line 1. */
-function findProblems(bodies: readonly string[]) {
+function generate(bodies: readonly string[], otherClasses = '') {
   const classes = bodies.map((body, at) => `export class Flow${at} extends Workflow { ${body} }`);
   const workspace = new Workspace({
     'node_modules/decoraft/index.d.ts': readFileSync(
@@ -59,23 +59,38 @@ function findProblems(bodies: readonly string[]) {
     'flows.machine.ts': `${classes.join('\n')}
       import { cmd, derived, event, field, qry, signal, StateMachine, sub, table } from 'decoraft';
       import { type Steps, Workflow, workflow } from 'decoraft';
+      ${otherClasses}
       function* help(): Steps<void> {}
       export class Shop extends StateMachine { @cmd buy(): void {} @qry count(): number { return 1; } }`,
   });
-  return run(workspace).problems;
+  return run(workspace);
 }
 
 test('reports exactly the steps that cannot run', () => {
   const bodies = [...FORGOTTEN, ...USED];
-  const problems = findProblems(bodies.map((body) => `@workflow *run() { ${body} }`));
+  const { problems } = generate(bodies.map((body) => `@workflow *run() { ${body} }`));
   const found = problems.map(({ code, position }) => [code, bodies[position!.line - 1]]);
   expect(found).toEqual(FORGOTTEN.map((body) => ['step-not-run', body]));
 });
 
 test('refuses the members and calls that a run cannot have', () => {
-  const problems = findProblems(REFUSED.map(([body]) => body));
+  const { problems } = generate(REFUSED.map(([body]) => body));
   for (const [at, [body, text]] of REFUSED.entries())
     expect(JSON.stringify(problems.filter(({ position }) => position?.line === at + 1)), body).toContain(
       text,
     );
+});
+
+test('the remedy for a public start removes its warning', () => {
+  const { warnings } = generate(
+    ['@workflow', '@workflow({ roles: [] })'].map(
+      (decorator) => `static readonly access = 'owner'; ${decorator} *run() {}`,
+    ),
+    `export class Club extends StateMachine {
+      @cmd bill(): void { this.send(Flow0, 'open', 'a').start(); this.send(Flow1, 'closed', 'a').start(); }
+    }`,
+  );
+  expect(warnings).toMatchObject([
+    { subject: 'Flow0.start', remedy: expect.stringContaining('@workflow({ roles: [] })') },
+  ]);
 });

@@ -78,6 +78,17 @@ export class Bill extends Workflow {
   }
 }
 
+/** Register it as `bills`. The card names the owner, unless it is empty. */
+export class PrivateBill extends Workflow {
+  static override readonly access = Workflow.starterOnly;
+
+  @workflow({ roles: [] }) *run(card: string, _owners: string[]): Steps<void> {
+    if (card) this.declareOwner(card);
+    if (this.key.endsWith('+')) yield* this.sleep(86_400_000);
+    else yield* this.child(PrivateBill, 'bills', `${this.key}+`).run('', []);
+  }
+}
+
 export class Patron extends StateMachine {
   static override readonly access = 'owner';
   private email = '';

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { getSemantics } from '../../packages/decoraft/src/state-machine/semantics/versions.js';
 import { MOVES } from '../split/support.js';
 import { until } from '../support/node-process.js';
 import { BillClient } from './generated/bill.client.js';
@@ -59,6 +60,22 @@ it('a user owns nothing that she has caused through a shared entity, also in a r
   expect((await town.restore('earlier', moment)).erasures.entities).toBe(1);
 });
 
+it('an entity or message is shared if a backend or a shared entity has added to it', async () => {
+  const town = await Town.start(['a'], FAST);
+  const { admin, backend } = town;
+  const ada = await town.connect('ada');
+  for (const key of ['ada', 'go', 'solo']) await call(ada, 'clubs', key).run('join', 'ada', 'card');
+  await call(ada, 'clubs', 'solo').run('open', 2, 1, 'timer');
+  await untilStarted(town, 'solo-ada-2');
+  await call(backend, 'clubs', 'go').run('join', 'grace', 'card-of-grace');
+  await call(ada, 'clubs', 'go').run('copyTo', 'ada');
+  await admin.pause('bills');
+  await call(backend, 'clubs', 'go').run('collectBy', 'ada');
+
+  expect(await exportAda(town)).not.toContain('grace');
+  expect(listKeys((await admin.erase(ADA)).entities)).toEqual(['clubs/solo', 'patrons/ada']);
+});
+
 it('a declared owner prevails over the caller, and passes to child runs', async () => {
   const town = await Town.start(['a'], FAST);
   const { admin, backend } = town;
@@ -116,6 +133,17 @@ it('messages and dead letters to others outlive an erasure, and so does the clea
   expect(town.nodes[0]!.raft.replica.messages.status.failed).toBe(1);
 });
 
+it('a group with the semantics of rc.2 refuses a search, an export and an erasure', async () => {
+  const town = await Town.start(['a'], FAST);
+  const { admin, backend, nodes } = town;
+  await call(backend, 'patrons', 'ada').run('pay', 'ada', 1);
+  const spy = vi.spyOn(nodes[0]!.raft.replica, 'semantics', 'get').mockReturnValue(getSemantics(6));
+  for (const request of [() => admin.findData(ADA), () => exportAda(town), () => admin.erase(ADA)])
+    await expect(request()).rejects.toThrow(/SchemaMismatch.*finish the upgrade/);
+  spy.mockRestore();
+  expect(listKeys((await admin.findData(ADA)).entities)).toEqual(['patrons/ada']);
+});
+
 const CLEANUPS = [
   { email: 'works', error: undefined },
   { email: 'throws', error: 'a bug' },
@@ -150,6 +178,7 @@ for (const { email, error } of CLEANUPS)
         /by hand:\n {2}patrons\/ada: .*?(a bug|ResourceExhausted)/.exec(output)?.[1],
         errors + output,
       ).toBe(error);
+      expect(output.includes(`claims/${email}`), 'whether the claim stays').toBe(error !== undefined);
       const failedCleanups = error ? [{ key: 'ada' }] : [];
       expect(await town.admin.erase(ADA)).toMatchObject({ entities: [], failedCleanups });
 

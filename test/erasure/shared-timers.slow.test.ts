@@ -1,10 +1,13 @@
 import { machineId } from 'decoraft/internal/protocol';
+import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { Arena } from '../limits/arena.js';
 import { Pool } from '../limits/generated/operations.js';
 import { createClubs } from './code.js';
 import { BillClient } from './generated/bill.client.js';
 import { ClubClient } from './generated/club.client.js';
+import { PrivateBill } from './generated/operations.js';
+import { PrivateBillClient } from './generated/private-bill.client.js';
 
 const CLUB = 'decoraft:timer:clubs/chess';
 const TIMERS = 6;
@@ -115,4 +118,52 @@ it('the clocks of an erased user continue without her ID', async () => {
   await cluster.pass(3_000, 50);
   expect(listAccounts()).not.toContain('lovelace');
   expect((await cluster.during(chess.read())).actors).toHaveLength(9);
+});
+
+it('starterOnly admits the owner of a bill, and not the user who has started the clock', async () => {
+  const arena = await Arena.start({ machines: { ...createClubs(), bills: entities(PrivateBill) } });
+  const { cluster } = arena;
+  const ada = await arena.signIn('ada');
+  const ofAda = PrivateBillClient.entities(ada.client, 'bills');
+  const ofBob = PrivateBillClient.entities((await arena.signIn('bob')).client, 'bills');
+  const chess = ClubClient.entities(ada.client, 'clubs').get('chess');
+  await cluster.during(chess.join('bob', 'bob'));
+  await cluster.during(chess.join('guest', ''));
+  await cluster.during(chess.collectBy('ada'));
+  await cluster.during(chess.open(2, 100, 'timer'));
+  await cluster.pass(1_000, 50);
+
+  const owned = ['chess-bob-1', 'chess-bob-1+', 'chess-bob-2', 'by-treasurer-bob'];
+  for (const id of [...owned, 'chess-guest-1', 'chess-guest-1+']) {
+    await expect(cluster.during(ofAda.get(id).args()), id).rejects.toThrow('may not call');
+    await expect(cluster.during(ofAda.get(id).cancel()), id).rejects.toThrow('may not call');
+  }
+  for (const id of owned) expect((await cluster.during(ofBob.get(id).status()))?.state).toBe('running');
+  await expect(cluster.during(ofAda.get('forged').start('bob', []))).rejects.toThrow('may not call');
+  await cluster.during(ofBob.get('chess-bob-1').cancel());
+  await cluster.pass(500, 50);
+  expect((await cluster.during(ofBob.get('chess-bob-1+').status()))?.state).toBe('cancelled');
+});
+
+it('a bill that waits for a full shared account names a remedy that works', async () => {
+  let quotaOfAda = 4;
+  const arena = await Arena.start({
+    machines: createClubs(),
+    quotas: ({ id }) => (id === 'ada' ? { entities: quotaOfAda } : undefined),
+  });
+  const { cluster, leader } = arena;
+  const [ada, grace] = [await arena.signIn('ada'), await arena.signIn('grace')];
+  await cluster.during(ClubClient.entities(grace.client, 'clubs').get('chess').join('grace', 'card'));
+  await cluster.during(ClubClient.entities(ada.client, 'clubs').get('chess').open(90, 200, 'timer'));
+  await cluster.pass(10_000, 50);
+  const selection = { state: 'waiting' } as const;
+  expect(JSON.stringify(leader.replica.messages.list(selection))).toMatch(
+    /raise quotas.entities.*All shared timers.*--retry --waiting --all/,
+  );
+
+  quotaOfAda = 1_000;
+  const { proposer } = leader.groupStatus.node!;
+  await cluster.during(proposer.proposeOwn({ kind: 'resolve-messages', action: 'retry', selection }));
+  await cluster.pass(15_000, 50);
+  expect(leader.replica.quotas.getUsed('decoraft:shared:ada', 'entities')).toBe(89);
 });

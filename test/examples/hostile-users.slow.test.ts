@@ -137,6 +137,12 @@ attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
   expect(teams.get('ada').others).toThrow(DENIED);
 });
 
+attack('guide/users.md: Bill', 'a user cannot start or cancel a bill', () => {
+  const bill = open(entities(printed.Bill)).get('chess-1');
+  expect(() => bill.start('eve')).toThrow(DENIED);
+  expect(bill.cancel).toThrow(DENIED);
+});
+
 attack('guide/getting-started.md: Counter', 'a user cannot change, read or follow it', () => {
   const counter = open(new printed.Counter());
   for (const call of [() => counter.add(1), counter.current, counter.onChanged]) expect(call).toThrow(DENIED);

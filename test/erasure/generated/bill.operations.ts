@@ -25,7 +25,7 @@ export const Bill: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../clubs.machine.ts': '4d2767b3',
+    '../clubs.machine.ts': '74b29e00',
   },
 });
 export type Bill = Source;

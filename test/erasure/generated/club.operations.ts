@@ -32,7 +32,7 @@ export const Club: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../clubs.machine.ts': '4d2767b3',
+    '../clubs.machine.ts': '74b29e00',
   },
 });
 export type Club = Source;

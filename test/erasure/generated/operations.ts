@@ -7,3 +7,4 @@ export * from './diary.operations.js';
 export * from './errand.operations.js';
 export * from './patron.operations.js';
 export * from './person.operations.js';
+export * from './private-bill.operations.js';

@@ -78,4 +78,18 @@ export const ERASURES: readonly Mutation[] = [
     find: ' && !erasure.skipsCleanup',
     replace: '',
   },
+  {
+    name: 'erasure: a message of a shared entity leaves its receiver private',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/entities/meter.ts`,
+    find: 'return isOwnData ?',
+    replace: 'return true ?',
+  },
+  {
+    name: 'attribution: starterOnly admits the user who has set a shared timer',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/features/workflows/workflow.ts`,
+    find: ' && !journal.principal?.followsSharedTimer',
+    replace: '',
+  },
 ];

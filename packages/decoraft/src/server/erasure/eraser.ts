@@ -181,6 +181,12 @@ export class Eraser {
     }
   }
 
+  async #exists(group: string, { key, name }: Finding): Promise<boolean> {
+    for await (const part of this.#walk(group))
+      if ((await this.#call(part, 'findEntity', { name, key })).exists) return true;
+    return false;
+  }
+
   async #scan({ findings, group, targets }: Survey, entities: readonly EntityAddress[]): Promise<void> {
     const includesCreated = 'principal' in this.#subject && this.#subject.includesCreated === true;
     const search = { principals: this.#principals, entities, includesCreated };
@@ -249,6 +255,10 @@ export class Eraser {
       for (const finding of listFindings(survey, 'owned')) cleaned.add(toId(finding));
       await this.#settle(survey);
       survey = await this.#search(first.group, first.targets);
+      // The message of a cleanup may have destroyed a shared entity.
+      for (const finding of listFindings(first, 'shared'))
+        if (!survey.findings.has(toId(finding)) && !(await this.#exists(first.group, finding)))
+          first.findings.delete(toId(finding));
       for (const [id, finding] of survey.findings) first.findings.set(id, finding);
       first.sharedMessages = survey.sharedMessages;
       if (isErased(survey)) return result;

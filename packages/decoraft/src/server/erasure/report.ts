@@ -5,8 +5,8 @@ export type DataSubject =
   | {
       readonly principal: string;
       /**
-       * Adds the entities that the principal's own call has created under any key, and in which no command of
-       * another user has run. Others may still read those, as the members of a team do.
+       * Adds the entities that the principal's own call has created under any key, and to which no other user,
+       * backend or shared entity has sent a command. Others may still read those, as in a team.
        */
       readonly includesCreated?: boolean;
     }

@@ -513,8 +513,8 @@ export abstract class StateMachine {
 
   /**
    * Declares whose data this entity or run is, if the running command succeeds. `decoraft erase` exports and erases
-   * it with that user only. This grants no {@link access}, and moves no quota. Call it before you start runs that
-   * shall have the same owner. A later call replaces the owner.
+   * it with that user only. This moves no quota, and affects no {@link access} except `Workflow.starterOnly`. Call it
+   * before you start runs that shall have the same owner. A later call replaces the owner.
    *
    * @param user The ID in the token of the user; `undefined` declares the data as shared.
    * @throws DecoraftError `InvalidArgument` outside of a command or run, for an invalid ID, in a single machine, and

@@ -77,7 +77,7 @@ export function attribute(
 }
 
 /** The work of backends and operators keeps their rights, because it is the application's own. */
-export function isCausedByUser({ actor, id, roles }: LoggedPrincipal): boolean {
+function isCausedByUser({ actor, id, roles }: LoggedPrincipal): boolean {
   return actor !== undefined || !(isReserved(id) || roles.some(isTrusted));
 }
 

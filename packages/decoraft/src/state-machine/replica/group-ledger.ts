@@ -16,6 +16,7 @@ import {
   ByteWriter,
   type Claim,
   type Excess,
+  getAccountHolder,
   getUser,
   LIMITS,
   type LoggedPrincipal,
@@ -314,7 +315,8 @@ export class GroupLedger {
     if (!excess) return undefined;
     // The logged room shrinks while the leader is nearly full, so it cannot show that a command will never fit.
     const lasting = excess.isTooLarge ? this.#findExcess({ ...need, room: null }, running, store) : undefined;
-    return lasting?.isTooLarge ? { ...lasting, need } : { ...excess, isTooLarge: false, need };
+    if (lasting?.isTooLarge) return { ...lasting, need };
+    return { ...excess, message: excess.message + explainAccount(need.user), isTooLarge: false, need };
   }
 
   #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
@@ -454,6 +456,16 @@ export class GroupLedger {
       }
     };
   }
+}
+
+/** Returns advice for a full shared account, which the timer of another entity may have filled. */
+function explainAccount(account: string): string {
+  const user = getAccountHolder(account);
+  if (user === account) return '';
+  return (
+    `. All shared timers that ${JSON.stringify(user)} has started use this account, with the quotas of that user. ` +
+    'After raising those, run `decoraft messages --retry --waiting --all`'
+  );
 }
 
 function selectRoom(holding: QuotaNeed['holding'], room: UserRoom | undefined): number | undefined {

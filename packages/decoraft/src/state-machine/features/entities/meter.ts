@@ -5,7 +5,7 @@
  */
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
-import { findCallOwner, isCausedByUser } from '../../replica/attribution.js';
+import { findCallOwner } from '../../replica/attribution.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import type { GroupLedger } from '../../replica/group-ledger.js';
@@ -24,7 +24,7 @@ export type Share = readonly [user: string, bytes: number];
 /** Exists from the first command of a user on. Never changes. */
 export interface Meter {
   readonly creator: string;
-  /** Whether the creator's own call has created the entity, and no command of another user has run in it. */
+  /** Whether the creator's own call has created the entity, and the creator has owned every later call. */
   readonly isPrivate: boolean;
   /** Whether a command of any other principal has run in it. Both flags are false in records of rc.2. */
   readonly hasOtherCallers: boolean;
@@ -51,10 +51,13 @@ function createMeter({ entity, position, version }: MeteredOptions, user: string
   return { creator, isPrivate, hasOtherCallers: false, version, timeMs: 0, shares: [], writes: [] };
 }
 
-function addCaller(meter: Meter, { principal, semantics }: CommandPosition): Meter {
-  if (!semantics.commands.hasAttribution || principal?.id === meter.creator) return meter;
-  const isUser = principal !== undefined && isCausedByUser(principal);
-  return { ...meter, isPrivate: meter.isPrivate && !isUser, hasOtherCallers: true };
+function addCaller(meter: Meter, position: CommandPosition): Meter {
+  const { cause, principal, semantics } = position;
+  if (!semantics.commands.hasAttribution) return meter;
+  if (principal?.id !== meter.creator) return { ...meter, isPrivate: false, hasOtherCallers: true };
+  // The arguments of a timer come from the entity itself. A message may bring the data of other users.
+  const isOwnData = cause === 'timer' || findCallOwner(position) === meter.creator;
+  return isOwnData ? meter : { ...meter, isPrivate: false };
 }
 
 function addWrite(meter: Meter, user: string, argumentBytes: number, rules: Rules): Meter {

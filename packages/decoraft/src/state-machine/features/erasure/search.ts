@@ -7,7 +7,7 @@ import {
   isWorkflow,
   type MachineId,
 } from '../../../protocol/index.js';
-import { findDeclaredOwner, isCausedByUser } from '../../replica/attribution.js';
+import { findDeclaredOwner } from '../../replica/attribution.js';
 import { parseEventParameters } from '../../replica/events/event-keys.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import { getFirstName } from '../../replica/machines/machine-versions.js';
@@ -246,12 +246,9 @@ export function createLetterFilters(
     },
     isExported({ message }) {
       const { principal } = message;
-      // A target may only have passed on the arguments of another user.
-      const mayBeForeign =
-        principal !== undefined && principal.owner === undefined && isCausedByUser(principal);
-      return (
-        (matchesOwner(matcher, principal) || isFromTarget(message)) && !mayBeForeign && !isOfEngine(message)
-      );
+      // A target may only have passed on the data of another user, also for a backend.
+      if (principal?.owner === undefined || isOfEngine(message)) return false;
+      return matchesOwner(matcher, principal) || isFromTarget(message);
     },
   };
 }

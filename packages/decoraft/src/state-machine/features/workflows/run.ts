@@ -32,6 +32,8 @@ export interface RunRecord extends TimerRecord, SignalRecord {
   journal: Journal | undefined;
   /** Whether a message that calls `advance` is pending. */
   isAdvancing: boolean;
+  /** A copy of the declared owner in the entity's header, which an access rule cannot read. */
+  owner?: string;
 }
 
 type JournalOrigin = Pick<Journal, 'args' | 'continued' | 'parent' | 'principal' | 'seed'>;
@@ -218,6 +220,7 @@ export class Run {
     const { codec, command, record } = this;
     const messages = new RunMessages(command, journal, onBehalfOf);
     const progress = new Execution({ command, journal, codec, messages }, record).advance();
+    if (command.newOwner !== undefined) record.owner = command.newOwner;
     if (progress.kind !== 'returned' && progress.kind !== 'threw')
       this.#timer.wakeBy(progress.kind === 'waiting' ? progress.dueMs : Infinity, onBehalfOf);
     this.#recordProgress(journal, progress);

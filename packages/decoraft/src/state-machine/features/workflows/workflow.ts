@@ -148,16 +148,22 @@ export abstract class Workflow extends StateMachine {
   /** How long a finished run keeps its ID, its result and its steps. At least 60,000; 7 days by default. */
   static readonly retentionMs: number = 7 * 86_400_000;
 
-  /** A rule for `access`: every user may start a run under a free ID, and only that user may use it. */
+  /**
+   * A rule for `access`: every user may start a run under a free ID, and only that user may use it. If the run or its
+   * parent has named a user with `declareOwner`, the rule admits that user instead. A run that follows from a timer of
+   * a shared entity never admits a user merely for having set that timer.
+   */
   static readonly starterOnly = (
     caller: Principal,
     _id: string,
     run: Workflow,
     call: { readonly method: string },
   ): boolean => {
-    const hasStarted = run.$run.journal !== undefined;
-    if (hasStarted) return run.startedBy === caller.id;
-    return call.method === 'start' || call.method === 'status';
+    const { journal, owner = journal?.principal?.owner } = run.$run;
+    if (!journal) return call.method === 'start' || call.method === 'status';
+    const isStarter = run.startedBy === caller.id && !journal.principal?.followsSharedTimer;
+    // The starter may still repeat its start, which changes nothing.
+    return owner && call.method !== 'start' ? owner === caller.id : isStarter;
   };
 
   /** A node that is short of space refuses new runs. It accepts all other commands, so that running runs can end. */
