@@ -191,6 +191,16 @@ describe('the option actAs', () => {
     expect(await takeFirst(kept)).toBe(1);
   });
 
+  it('runs the first commands after an erasure once, in a new session', async () => {
+    const pouch = getPouch('returner');
+    await pouch.pay('bob');
+    const admin = new ClusterAdmin({ addresses: Object.values(cluster.peers), secret: cluster.secret });
+    onTestFinished(() => admin.close());
+    await admin.erase({ principal: 'returner' });
+    await Promise.all([pouch.pay('bob'), pouch.pay('bob')]);
+    expect(await pouch.get()).toBe(8);
+  });
+
   it('makes the user the owner, whose erasure leaves the connection usable', async () => {
     const greeting = GreetingClient.entities(backends['all nodes'], 'greetings', as('leaver')).get('run 17');
     await greeting.run();

@@ -1,8 +1,10 @@
-import { Locks, Queues } from '@decoraft/collections';
+import { CronJobs, Elections, Locks, Queues, ResultStore } from '@decoraft/collections';
 import type { ConnectOptions, DecoraftError, Dialer } from 'decoraft/client';
 import { createRefusal } from 'decoraft/internal/base';
 import type { Connection } from 'decoraft/internal/rpc';
+import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
+import { Bill } from '../erasure/generated/operations.js';
 import { Greeter } from '../services/generated/operations.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { NotesClient } from './generated/notes.client.js';
@@ -64,7 +66,15 @@ class Link implements Dialer {
 function startNode(cluster: VirtualCluster): Promise<void> {
   return cluster.startNode('a', {
     peers: { a: cluster.address('a') },
-    machines: { notes: new Notes(), locks: new Locks(), queues: new Queues() },
+    machines: {
+      notes: new Notes(),
+      locks: new Locks(),
+      queues: new Queues(),
+      store: new ResultStore(),
+      cron: new CronJobs(),
+      elections: new Elections(),
+      bills: entities(Bill),
+    },
     services: { greeter: new Greeter() },
     defaultRoles: ['*'],
     auth: ({ token = '' }) => {

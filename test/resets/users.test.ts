@@ -142,7 +142,7 @@ it('a lock that waits between two attempts is not taken for the next user', asyn
   setUser('bob');
   page.on('reset', () => (isRefusing = false));
   await cluster.during(page.refreshToken());
-  expect(await cluster.during(acquiring)).toMatchObject({ code: 'Overloaded' });
+  expect(await cluster.during(acquiring)).toMatchObject({ data: { reset: 'userChanged' } });
 });
 
 it("with onSessionExpired 'fail', the next user must renew the session", async () => {

@@ -23,6 +23,8 @@ afterEach(async () => {
   expect(listenerCount(controller.signal)).toBe(0);
 });
 
+const pin = { signal: new AbortController().signal, run: (call: () => unknown) => call() };
+
 function listenerCount(signal: AbortSignal): number {
   return getEventListeners(signal, 'abort').length;
 }
@@ -30,7 +32,13 @@ function listenerCount(signal: AbortSignal): number {
 /** A machine that never grants anything. */
 function createBusyMachine(): WaiterSessions<WaiterNotice> {
   const trackWait = (_what: string, work: Promise<unknown>): Promise<unknown> => work;
-  const cluster = { status: 'connected', on: () => undefined, off: () => undefined, trackWait };
+  const cluster = {
+    status: 'connected',
+    pin: () => pin,
+    on: () => undefined,
+    off: () => undefined,
+    trackWait,
+  };
   const unsubscribe = { ended: new Promise(() => undefined) } as unknown as Unsubscribe;
   return new WaiterSessions<WaiterNotice>(cluster as unknown as Cluster, {
     register: () => Promise.resolve(1),
@@ -84,7 +92,7 @@ describe('one abort signal for many waits adds one listener', () => {
     const { signal } = controller;
     const run = (_what: string, work: (worker: { stopping: AbortSignal }) => unknown) =>
       work({ stopping: new AbortController().signal });
-    const cluster = { workers: { run } } as Cluster;
+    const cluster = { workers: { run }, pin: () => pin } as Cluster;
     const options = { signal, concurrency: MANY };
     const loops = Array.from({ length: MANY }, () =>
       consume(

@@ -142,6 +142,13 @@ export const CLIENTS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'pinned work continues with another user or cluster',
+    test: 'test/resets/pins.test.ts',
+    file: 'packages/decoraft/src/client/cluster.ts',
+    find: '      this.#identity.abort(reset.error);\n',
+    replace: '',
+  },
+  {
     name: 'a call of a service is sent as the next user',
     test: 'test/resets/users.test.ts',
     file: 'packages/decoraft/src/client/service-calls.ts',

@@ -6,6 +6,7 @@ import {
   MAX_TIMER_MS,
   rethrow,
   warn,
+  type Pin,
 } from '../support/calls.js';
 import { truncateReason } from '../support/data.js';
 import { checkTimeouts, type JobOptions, runJob, WorkerCalls } from '../support/worker.js';
@@ -199,6 +200,8 @@ class Task implements CronTask {
   readonly #ended: Promise<void>;
   /** Aborts when the session of the latest step is in doubt or has ended. */
   #session = AbortSignal.abort();
+  /** The user and the cluster of the latest step. */
+  #pin: Pin;
   #endSleep: (() => void) | undefined;
   #isWoken = false;
 
@@ -206,6 +209,7 @@ class Task implements CronTask {
     const { cluster, tasks } = connection;
     this.#connection = connection;
     this.#job = job;
+    this.#pin = cluster.pin();
     this.#calls = new WorkerCalls(cluster, `cron job ${job.name}`, this.#stopping.signal);
     this.ready = this.#define();
     this.#ended = cluster.workers
@@ -261,9 +265,10 @@ class Task implements CronTask {
     // Retries even after `stop`: a call without a response may have granted a run.
     const advancing = this.#retry(async () => {
       this.#isWoken = false;
+      this.#pin = this.#connection.cluster.pin();
       await this.#connection.subscribe();
       this.#session = await this.#connection.cluster.confirmSession();
-      return this.#connection.jobs.advance(this.#job.name, plan);
+      return this.#pin.run(() => this.#connection.jobs.advance(this.#job.name, plan));
     });
     const step = await this.#calls.limit(advancing);
     if (!step) void this.#releaseLate(advancing);
@@ -279,7 +284,7 @@ class Task implements CronTask {
 
   /** Lets any process repeat the run. If that fails, the run stays with the session. */
   async #release({ token }: CronAttempt): Promise<void> {
-    const releasing = this.#calls.retry(() => this.#connection.jobs.release(this.#job.name, token));
+    const releasing = this.#calls.retry(() => this.#endRun((jobs) => jobs.release(this.#job.name, token)));
     await this.#calls.limit(releasing).catch(() => undefined);
   }
 
@@ -305,7 +310,14 @@ class Task implements CronTask {
     }
     // A job that obeys its signal has not failed: the run must be repeated.
     if (error !== undefined && session.aborted) return this.#release(attempt);
-    await this.#calls.limit(this.#retry(() => this.#connection.jobs.finish(name, attempt.token, error)));
+    await this.#calls.limit(
+      this.#retry(() => this.#endRun((jobs) => jobs.finish(name, attempt.token, error))),
+    );
+  }
+
+  /** Sends nothing to a new cluster, in which the token may belong to another run. */
+  async #endRun(call: (jobs: CronJobsClient) => Promise<unknown>): Promise<void> {
+    if (!this.#pin.signal.aborted) await call(this.#connection.jobs);
   }
 
   /** Once the job is defined, every error is retried: a schedule must not end while its process runs. */

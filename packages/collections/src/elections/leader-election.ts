@@ -96,6 +96,7 @@ export class LeaderElection {
    */
   async campaign({ value = '', ...options }: CampaignOptions = {}): Promise<Leadership> {
     const elections = this.#elections;
+    const pin = this.#sessions.cluster.pin();
     const shouldWait = options.waitMs !== 0;
     const { certainty, response, requestId, session } = await requestAndWait<Election, CampaignResponse>(
       this.#sessions,
@@ -118,7 +119,7 @@ export class LeaderElection {
       term: response.term,
       signal: held.signal,
       proclaim: async (next) => {
-        if (await elections.proclaim(session.id, requestId, next)) return;
+        if (await pin.run(() => elections.proclaim(session.id, requestId, next))) return;
         throw new DecoraftError(
           'SessionExpired',
           `election ${this.name}: no longer the leader of term ${response.term}`,

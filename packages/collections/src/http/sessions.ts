@@ -1,6 +1,6 @@
 import type { Cluster } from 'decoraft/client';
 import { ReplicatedMapClient } from '../map/replicated-map.js';
-import { callInSession, checkPositive, describeFailedCall, warn } from '../support/calls.js';
+import { callInSession, checkPositive, describeFailedCall, refuseActAs, warn } from '../support/calls.js';
 import { toHttpError } from './exchange.js';
 
 export interface SessionStoreOptions {
@@ -35,8 +35,10 @@ export interface SessionStore {
 export function createSessionStore(
   cluster: Cluster,
   machine: string,
-  { ttlMs = 86_400_000 }: SessionStoreOptions = {},
+  options: SessionStoreOptions = {},
 ): SessionStore {
+  const { ttlMs = 86_400_000 } = options;
+  refuseActAs(machine, options);
   checkPositive({ ttlMs });
   const map = new ReplicatedMapClient<string>(cluster, machine, { consistency: 'linearizable' });
   const getTtlMs = ({ cookie: { expires } }: WebSession): number =>

@@ -1,5 +1,12 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
-import { checkFilter, checkOptionNames, hasCode, rethrow, unwrapRejection } from '../support/calls.js';
+import {
+  checkFilter,
+  checkOptionNames,
+  hasCode,
+  rethrow,
+  unwrapRejection,
+  type Pin,
+} from '../support/calls.js';
 import { copyWith } from '../support/copy-with.js';
 import { type Data, StaleReceipt, truncateReason } from '../support/data.js';
 import { withoutSignal } from '../support/holding.js';
@@ -326,6 +333,7 @@ export class Queue<Item = Data> {
     checkOptionNames(`queue ${this.name}`, options, ['max', 'visibilityMs', 'waitMs', 'signal']);
     const { max = 1, signal, visibilityMs = 30_000, waitMs = 0 } = options;
     const queues = this.#receiver;
+    const pin = this.#sessions.cluster.pin();
     const shouldWait = waitMs !== 0;
     const resource = `queue ${this.name}`;
     try {
@@ -339,7 +347,7 @@ export class Queue<Item = Data> {
         },
         { waitMs, ...(signal && { signal }) },
       );
-      return response.kind === 'delivered' ? response.items.map((item) => this.#toDelivery(item)) : [];
+      return response.kind === 'delivered' ? response.items.map((item) => this.#toDelivery(item, pin)) : [];
     } catch (thrown) {
       if (shouldWait && !signal?.aborted && hasCode(thrown, 'DeadlineExceeded')) return [];
       throw thrown;
@@ -348,7 +356,7 @@ export class Queue<Item = Data> {
 
   /**
    * Deletes the item of this receipt after it was processed. For receipts stored elsewhere; otherwise use
-   * {@link Delivery}.
+   * {@link Delivery}. Discard stored receipts at a restore, because the new cluster issues the same numbers again.
    *
    * @throws StaleReceipt if another receiver may have the item, or it was acknowledged already.
    */
@@ -451,15 +459,19 @@ export class Queue<Item = Data> {
     }
   }
 
-  #toDelivery({ body, ...delivered }: Delivered): Delivery<Item> {
+  #toDelivery({ body, ...delivered }: Delivered, pin: Pin): Delivery<Item> {
     const { receipt } = delivered;
+    const send = (call: () => Promise<void>): Promise<void> =>
+      pin.run(call).catch((thrown: unknown) => {
+        throw thrown === pin.signal.reason ? new StaleReceipt(receipt, thrown) : thrown;
+      });
     return copyWith(delivered, {
       item: body as Item,
-      acknowledge: (completion?: Completion) => this.acknowledge(receipt, completion),
+      acknowledge: (completion?: Completion) => send(() => this.acknowledge(receipt, completion)),
       setProgress: (progress: Data) =>
-        this.#queues.setProgress(this.name, receipt, progress).catch(toStaleReceipt(receipt)),
-      extend: (visibilityMs: number) => this.extend(receipt, visibilityMs),
-      reject: (options?: RejectOptions) => this.reject(receipt, options),
+        send(() => this.#queues.setProgress(this.name, receipt, progress).catch(toStaleReceipt(receipt))),
+      extend: (visibilityMs: number) => send(() => this.extend(receipt, visibilityMs)),
+      reject: (options?: RejectOptions) => send(() => this.reject(receipt, options)),
     });
   }
 }

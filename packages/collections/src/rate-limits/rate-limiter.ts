@@ -1,5 +1,5 @@
 import type { Cluster } from 'decoraft/client';
-import { callInSession, checkPositive } from '../support/calls.js';
+import { callInSession, checkPositive, refuseActAs } from '../support/calls.js';
 import { RateLimitsClient } from './generated/rate-limits.client.js';
 import type { RatePolicy } from './rate-limits.machine.js';
 
@@ -72,11 +72,12 @@ export class RateLimiter {
   /**
    * @param machine The name under which `RateLimits` is registered on the nodes.
    * @param name Limiters with equal name, algorithm and window share their counts.
-   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers, and for `actAs`.
    */
   constructor(cluster: Cluster, machine: string, name: string, options: RateLimiterOptions) {
     const { algorithm = 'sliding-window', limit, reserve = 0, timeoutMs = 5_000, windowMs } = options;
     checkPositive({ limit, windowMs, ...(reserve !== 0 && { reserve }) }, 1e12);
+    refuseActAs(machine, options);
     this.name = name;
     this.limit = limit;
     this.windowMs = windowMs;

@@ -1,5 +1,12 @@
 import { type Cluster, type Consistency, DecoraftError } from 'decoraft/client';
-import { checkPositive, describeFailedCall, hasCode, MAX_TIMER_MS, warn } from '../support/calls.js';
+import {
+  checkPositive,
+  describeFailedCall,
+  hasCode,
+  MAX_TIMER_MS,
+  warn,
+  type Pin,
+} from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import type { ResultStoreClient } from './generated/result-store.client.js';
 import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
@@ -31,11 +38,11 @@ export class Cache<Value = Data> {
   readonly #flights: SingleFlight;
   readonly #reader: ResultStoreClient;
   readonly #timeoutMs: number;
-  readonly #loading = new Map<string, Promise<Value>>();
+  readonly #loading = new Map<string, { readonly pin: Pin; readonly value: Promise<Value> }>();
 
   /**
    * @param machine The name of a `ResultStore` that serves only this cache.
-   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers, and for `actAs`.
    */
   constructor(cluster: Cluster, machine: string, options: CacheOptions = {}) {
     const { consistency, timeoutMs = 60_000, ttlMs = 300_000 } = options;
@@ -87,7 +94,7 @@ export class Cache<Value = Data> {
    *
    * @throws The error of `load`, which is not stored; DecoraftError `DeadlineExceeded` if `load` takes longer
    *   than `timeoutMs`, or other processes load for `timeoutMs` plus twice `leaseMs`; the errors of queries
-   *   and commands.
+   *   and commands, also if the user or the cluster changes during the load.
    */
   async getOrLoad(
     key: string,
@@ -95,24 +102,26 @@ export class Cache<Value = Data> {
     { ttlMs }: Pick<CacheOptions, 'ttlMs'> = {},
   ): Promise<Value> {
     if (ttlMs !== undefined) checkPositive({ ttlMs });
+    const { cluster } = this.#flights;
+    const pin = cluster.pin();
     const value = await this.get(key);
     if (value !== undefined) return value;
     const pending = this.#loading.get(key);
-    if (pending) return pending;
-    const loading = this.#flights.cluster.trackWait(`cache key ${key}`, this.#load(key, load, ttlMs));
+    if (pending?.pin.signal === pin.signal) return pending.value;
+    const loading = { pin, value: cluster.trackWait(`cache key ${key}`, this.#load(key, load, ttlMs, pin)) };
     this.#loading.set(key, loading);
     try {
-      return await loading;
+      return await loading.value;
     } finally {
       if (this.#loading.get(key) === loading) this.#loading.delete(key);
     }
   }
 
-  async #load(key: string, load: Loader<Value>, ttlMs: number | undefined): Promise<Value> {
+  async #load(key: string, load: Loader<Value>, ttlMs: number | undefined, pin: Pin): Promise<Value> {
     const flights = this.#flights;
     // Long enough to take over from one process that hangs.
     const waitMs = this.#timeoutMs + 2 * flights.leaseMs;
-    const claim = await flights.claim(key, '', waitMs);
+    const claim = await flights.claim(key, '', waitMs, pin);
     if (claim.kind === 'stored') return claim.value as Value;
     if (claim.kind === 'pending') {
       const message = `cache key ${key}: other processes have not loaded it in ${waitMs} ms; check the loader`;
@@ -123,12 +132,14 @@ export class Cache<Value = Data> {
     }
     const value = await flights.hold(key, claim, load, this.#timeoutMs).catch(async (thrown: unknown) => {
       // A loader has no effects, so the next one need not wait for the lease.
-      if (hasCode(thrown, 'DeadlineExceeded')) await flights.abandon(key, claim.token);
+      if (hasCode(thrown, 'DeadlineExceeded')) await flights.abandon(key, claim);
       throw thrown;
     });
-    await flights.complete(key, claim.token, value, ttlMs).catch((error: unknown) => {
+    await flights.complete(key, claim, value, ttlMs).catch((error: unknown) => {
+      // The page may show the next user by now.
+      pin.signal.throwIfAborted();
       warn(flights.cluster, `cache key ${key} may not be stored: ${describeFailedCall(error)}`);
-      return flights.abandon(key, claim.token);
+      return flights.abandon(key, claim);
     });
     return value;
   }

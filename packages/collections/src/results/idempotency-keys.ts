@@ -1,7 +1,7 @@
 import { type Cluster, DecoraftError } from 'decoraft/client';
 import { checkPositive, describeError, hasCode, MAX_TIMER_MS } from '../support/calls.js';
 import { isRetryableOrUnknown } from '../support/waiting.js';
-import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
+import { type Claim, type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
 import { addScope } from './store-scopes.js';
 
 export interface IdempotencyOptions extends StoreOptions {
@@ -65,7 +65,7 @@ export class IdempotencyKeys {
 
   /**
    * @param machine The name of a `ResultStore` that serves only these keys.
-   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers, and for `actAs`.
    */
   constructor(cluster: Cluster, machine: string, options: IdempotencyOptions = {}) {
     const { timeoutMs = 600_000, ttlMs = 86_400_000, waitMs = 0 } = options;
@@ -104,7 +104,7 @@ export class IdempotencyKeys {
     // A shutdown must wait until the result is stored, or a retry would repeat the work.
     return this.#flights.cluster.workers.run('work with an idempotency key', async () => {
       const result = await this.#flights.hold(key, claim, work, timeoutMs);
-      return readResult(key, await this.#store(key, claim.token, result)) as Result;
+      return readResult(key, await this.#store(key, claim, result)) as Result;
     });
   }
 
@@ -114,15 +114,15 @@ export class IdempotencyKeys {
   }
 
   /** Returns the stored value: the result, or the reason why no retry could store it. */
-  async #store(key: string, token: number, result: unknown): Promise<unknown> {
+  async #store(key: string, claim: Claim, result: unknown): Promise<unknown> {
     const what = `idempotency key ${key}: the work ran, but`;
     let value = result;
     const isStored = await this.#flights
-      .complete(key, token, result)
+      .complete(key, claim, result)
       .catch((thrown: unknown) => {
         if (isRetryableOrUnknown(thrown)) throw thrown;
         value = { [UNSTORABLE]: describeError(thrown).slice(0, 1_000) };
-        return this.#flights.complete(key, token, value);
+        return this.#flights.complete(key, claim, value);
       })
       .catch((cause: unknown) => {
         const message = `${what} storing its result failed: ${describeError(cause)}`;

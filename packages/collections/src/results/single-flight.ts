@@ -1,5 +1,12 @@
-import { type Cluster, DecoraftError } from 'decoraft/client';
-import { callInSession, checkPositive, MAX_TIMER_MS, pauseForRetry, sleep } from '../support/calls.js';
+import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import {
+  callInSession,
+  checkPositive,
+  MAX_TIMER_MS,
+  refuseActAs,
+  sleep,
+  type Pin,
+} from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import { addSignal } from '../support/lazy-signal.js';
 import { isRetryableOrUnknown } from '../support/waiting.js';
@@ -29,7 +36,8 @@ export interface Flight {
   readonly signal: AbortSignal;
 }
 
-type Claim = Omit<Flight, 'signal'>;
+/** A token is only valid for the user and the cluster of `pin`. */
+export type Claim = Omit<Flight, 'signal'> & { readonly pin: Pin };
 
 const MAX_POLL_MS = 500;
 
@@ -46,6 +54,7 @@ export class SingleFlight {
     options: StoreOptions & Pick<StorePolicy, 'mayEvict' | 'ttlMs'>,
   ) {
     const { leaseMs = 30_000, maxBytes = 2 ** 28, maxEntries = 100_000, mayEvict, ttlMs } = options;
+    refuseActAs(machine, options);
     checkPositive({ maxBytes, maxEntries, ttlMs });
     checkPositive({ leaseMs }, MAX_TIMER_MS);
     this.cluster = cluster;
@@ -54,17 +63,25 @@ export class SingleFlight {
     this.leaseMs = leaseMs;
   }
 
-  call<Result>(command: (store: ResultStoreClient) => Promise<Result>): Promise<Result> {
-    return callInSession(this.cluster, () => command(this.store));
+  call<Result>(command: (store: ResultStoreClient) => Promise<Result>, pin?: Pin): Promise<Result> {
+    return callInSession(this.cluster, () => command(this.store), pin);
   }
 
   /** Polls for up to `waitMs` while another caller holds the claim. */
-  async claim(key: string, fingerprint: string, waitMs: number): Promise<ClaimResponse> {
+  async claim(
+    key: string,
+    fingerprint: string,
+    waitMs: number,
+    pin: Pin = this.cluster.pin(),
+  ): Promise<ClaimResponse & Pick<Claim, 'pin'>> {
     const endMs = performance.now() + waitMs;
     for (let pollMs = 10; ; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
-      const response = await this.call((store) => store.claim(key, fingerprint, this.leaseMs, this.policy));
+      const response = await this.call(
+        (store) => store.claim(key, fingerprint, this.leaseMs, this.policy),
+        pin,
+      );
       const leftMs = endMs - performance.now();
-      if (response.kind !== 'pending' || leftMs <= 0) return response;
+      if (response.kind !== 'pending' || leftMs <= 0) return { ...response, pin };
       await sleep(Math.min(pollMs, leftMs));
     }
   }
@@ -75,13 +92,15 @@ export class SingleFlight {
    */
   async hold<Value>(
     key: string,
-    { attempt, token }: Claim,
+    claim: Claim,
     work: (flight: Flight) => Value | Promise<Value>,
     timeoutMs: number,
   ): Promise<Value> {
+    const { attempt, pin, token } = claim;
     const lost = new AbortController();
+    const removeListener = onAbort(pin.signal, () => lost.abort(pin.signal.reason));
     const extend = async (): Promise<void> => {
-      const extended = this.call((store) => store.extend(key, token, this.leaseMs, this.policy));
+      const extended = this.call((store) => store.extend(key, token, this.leaseMs, this.policy), pin);
       if (await extended.catch(() => this.cluster.status !== 'closed')) return;
       clearInterval(timer);
       lost.abort(new DecoraftError('Cancelled', `the claim of key ${key} has ended`));
@@ -91,33 +110,39 @@ export class SingleFlight {
       return await runJob(() => work(addSignal({ attempt, token }, lost)), lost, { timeoutMs });
     } catch (thrown) {
       const hasTimedOut = lost.signal.aborted && thrown === lost.signal.reason;
-      if (!hasTimedOut) await this.abandon(key, token);
+      if (!hasTimedOut) await this.abandon(key, claim);
       throw thrown;
     } finally {
+      removeListener();
       clearInterval(timer);
     }
   }
 
   /** Never throws: the lease ends the claim otherwise. */
-  abandon(key: string, token: number): Promise<void> {
-    return this.call((store) => store.abandon(key, token)).catch(() => undefined);
+  abandon(key: string, { pin, token }: Claim): Promise<void> {
+    return this.call((store) => store.abandon(key, token), pin).catch(() => undefined);
   }
 
   /**
    * Stores the value, with retries for the length of a lease. @returns Whether the claim was still the latest
    * one.
    */
-  async complete(key: string, token: number, value: unknown, ttlMs = this.policy.ttlMs): Promise<boolean> {
+  async complete(
+    key: string,
+    { pin, token }: Claim,
+    value: unknown,
+    ttlMs = this.policy.ttlMs,
+  ): Promise<boolean> {
     const endMs = performance.now() + this.leaseMs;
     for (;;) {
       try {
-        return await this.call((store) =>
-          store.complete(key, token, value as Data, { ...this.policy, ttlMs }),
+        return await this.call(
+          (store) => store.complete(key, token, value as Data, { ...this.policy, ttlMs }),
+          pin,
         );
       } catch (thrown) {
         if (!isRetryableOrUnknown(thrown) || performance.now() > endMs) throw thrown;
-        const resets = await pauseForRetry(this.cluster, MAX_POLL_MS, thrown);
-        if (resets.length > 0) throw thrown;
+        await sleep(MAX_POLL_MS);
       }
     }
   }

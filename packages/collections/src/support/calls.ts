@@ -1,5 +1,7 @@
 import { type Cluster, DecoraftError, type ErrorCode, NEXT_STEP, toLogValue } from 'decoraft/client';
 
+export type Pin = ReturnType<Cluster['pin']>;
+
 /** Longer JavaScript timers fire immediately. */
 export const MAX_TIMER_MS = 0x7fff_ffff;
 
@@ -14,26 +16,6 @@ export function hasCode(thrown: unknown, code: ErrorCode): boolean {
 /** Returns the reason of the connection's event `reset`, if that has caused the error. */
 export function getResetReason(thrown: unknown): string | undefined {
   return thrown instanceof DecoraftError ? Object(thrown.data).reset : undefined;
-}
-
-/**
- * Waits before a call is repeated.
- *
- * @param thrown The error of the last attempt.
- * @returns The reasons of the resets since that attempt. After a reset, the call would run as another user or in
- *   another cluster.
- */
-export async function pauseForRetry(
-  cluster: Cluster,
-  durationMs: number,
-  thrown: unknown,
-): Promise<string[]> {
-  const reasons = [getResetReason(thrown)];
-  const record = ({ reason }: { readonly reason: string }): void => void reasons.push(reason);
-  cluster.on('reset', record);
-  await sleep(durationMs);
-  cluster.off('reset', record);
-  return reasons.filter((reason) => reason !== undefined);
 }
 
 /**
@@ -124,16 +106,27 @@ export function checkFilter(what: string, options: object, name: string): void {
   );
 }
 
+/** @throws DecoraftError `InvalidArgument` for the option `actAs`. Ignoring it would grant the backend's rights. */
+export function refuseActAs(machine: string, options: object): void {
+  if (!('actAs' in options)) return;
+  const message = `${machine}: all callers share the session of the connection; remove the option actAs`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
 /**
- * Runs a command, and again in a new session if the session has expired. The command must tolerate a
- * repetition.
+ * Runs a command, and again in a new session if the session has expired, but never as another user or in another
+ * cluster. The command must tolerate a repetition.
  */
-export async function callInSession<Result>(cluster: Cluster, call: () => Promise<Result>): Promise<Result> {
+export async function callInSession<Result>(
+  cluster: Cluster,
+  call: () => Promise<Result>,
+  pin: Pin = cluster.pin(),
+): Promise<Result> {
   try {
-    return await call();
+    return await pin.run(call);
   } catch (thrown) {
-    if (!hasCode(thrown, 'SessionExpired')) rethrow(thrown);
+    if (!hasCode(thrown, 'SessionExpired') || pin.signal.aborted) rethrow(thrown);
     await cluster.renewSession();
-    return call().catch(rethrow);
+    return pin.run(call).catch(rethrow);
   }
 }

@@ -23,7 +23,7 @@ export type Data =
 
 /**
  * The receipt of a queue delivery is no longer valid, because its visibility timeout or its receiver's
- * session has ended. Another receiver may have the item. Code `NotFound`.
+ * session has ended, or the user or the cluster has changed. Another receiver may have the item. Code `NotFound`.
  */
 export class StaleReceipt extends DecoraftError {
   override name = 'StaleReceipt';

@@ -4,8 +4,10 @@ import {
   getResetReason,
   hasCode,
   MAX_TIMER_MS,
-  pauseForRetry,
+  refuseActAs,
+  sleep,
   unwrapRejection,
+  type Pin,
 } from './calls.js';
 import { copyWith } from './copy-with.js';
 
@@ -349,10 +351,7 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
   event: Event,
   options: CallOptions = {},
 ): WaiterSessions<Notice> {
-  if ('actAs' in options) {
-    const message = `${machine}: all callers share the session of the connection; remove the option actAs`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
+  refuseActAs(machine, options);
   const byKey = sessionsByCluster.get(cluster) ?? new Map<string, unknown>();
   sessionsByCluster.set(cluster, byKey);
   // A client of another class must get the machine's error, not its sessions.
@@ -386,8 +385,8 @@ interface RetryPolicy {
   readonly shouldRetry?: (thrown: unknown) => boolean;
   /** Checked before each retry: whether the caller has stopped waiting. */
   readonly hasEnded?: () => boolean;
-  /** Whether to retry after a reset that keeps the user. By default, every reset ends the retries. */
-  readonly outlastsResets?: boolean;
+  /** Starts each attempt. By default, another user or cluster ends the retries. */
+  readonly pin?: Pick<Pin, 'run'>;
 }
 
 const MIN_BACKOFF_MS = 50;
@@ -396,21 +395,20 @@ const MAX_BACKOFF_MS = 2_000;
 /**
  * Retries until the call succeeds, without a time limit of its own.
  *
- * @throws The last error if it is permanent, the client is closed or reset, or `hasEnded` returns true.
+ * @throws The last error if it is permanent, the client is closed, or `hasEnded` returns true.
  */
 export async function retryUntilAnswered<Result>(
   cluster: Cluster,
   call: () => Promise<Result>,
-  { hasEnded = () => false, outlastsResets = false, shouldRetry = isRetryable }: RetryPolicy = {},
+  { hasEnded = () => false, pin = cluster.pin(), shouldRetry = isRetryable }: RetryPolicy = {},
 ): Promise<Result> {
   for (let backoffMs = MIN_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     try {
-      return await call();
+      return await pin.run(call);
     } catch (thrown) {
       const isFinal = (): boolean => !shouldRetry(thrown) || cluster.status === 'closed' || hasEnded();
-      const resets = isFinal() ? [] : await pauseForRetry(cluster, backoffMs, thrown);
-      const isInterrupted = outlastsResets ? resets.includes('userChanged') : resets.length > 0;
-      if (isInterrupted || isFinal()) throw unwrapRejection(thrown);
+      if (!isFinal()) await sleep(backoffMs);
+      if (isFinal()) throw unwrapRejection(thrown);
     }
   }
 }

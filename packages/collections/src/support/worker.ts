@@ -1,5 +1,5 @@
 import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
-import { describeFailedCall, getResetReason, hasCode, MAX_TIMER_MS, warn } from './calls.js';
+import { describeFailedCall, getResetReason, hasCode, MAX_TIMER_MS, warn, type Pin } from './calls.js';
 import { isRetryableOrUnknown, retryUntilAnswered } from './waiting.js';
 
 /** Twelve hours, the longest visibility timeout of Amazon SQS. */
@@ -57,12 +57,14 @@ export class WorkerCalls {
   readonly #cluster: Cluster;
   readonly #what: string;
   readonly #stopping: AbortSignal;
+  #pin: Pin;
   /** Logged once, until a call succeeds. */
   #problem: string | undefined;
 
   /** @param what Names the worker in the log: `queue mail`. */
   constructor(cluster: Cluster, what: string, stopping: AbortSignal) {
     this.#cluster = cluster;
+    this.#pin = cluster.pin();
     this.#what = what;
     this.#stopping = stopping;
   }
@@ -76,9 +78,10 @@ export class WorkerCalls {
     let isExpired = false;
     const attempt = async (): Promise<Result> => {
       if (isExpired) await this.#cluster.renewSession();
-      return call();
+      return this.#runAsUser(call);
     };
     const shouldRetry = (thrown: unknown): boolean => {
+      if (getResetReason(thrown) === 'userChanged') return false;
       isExpired = hasCode(thrown, 'SessionExpired');
       if (isExpired) return true;
       if (['closed', 'draining'].includes(this.#cluster.status)) return false;
@@ -87,7 +90,10 @@ export class WorkerCalls {
       this.#report(describeFailedCall(thrown));
       return true;
     };
-    const result = await retryUntilAnswered(this.#cluster, attempt, { shouldRetry, outlastsResets: true });
+    const result = await retryUntilAnswered(this.#cluster, attempt, {
+      shouldRetry,
+      pin: { run: this.#runAsUser },
+    });
     this.#problem = undefined;
     return result;
   }
@@ -118,6 +124,12 @@ export class WorkerCalls {
       clearTimeout(timer);
     }
   }
+
+  /** A worker follows its connection into a new cluster, but not to another user. */
+  readonly #runAsUser: Pin['run'] = (call) => {
+    if (getResetReason(this.#pin.signal.reason) === 'clusterChanged') this.#pin = this.#cluster.pin();
+    return this.#pin.run(call);
+  };
 
   #report(problem: string, state = 'waits for the cluster and retries by itself'): void {
     if (problem !== this.#problem) warn(this.#cluster, `${this.#what} ${state}: ${problem}`);

@@ -52,6 +52,7 @@ import { MemberRefresher, NodeRouter } from './connection/nodes.js';
 import { addUser, type CallOptions, checkCallOptions, encodeUser, isSignal } from './connection/options.js';
 import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
+import { createPin } from './connection/pin.js';
 import { Epoch, type EpochOptions } from './epoch.js';
 import {
   ClientSubscription,
@@ -182,6 +183,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #login: Login | undefined;
   readonly #epochOptions: Omit<EpochOptions, 'seen'>;
   #epoch: Epoch;
+  /** See {@link pin}. Unlike an epoch, it outlasts a logout. */
+  #identity = new AbortController();
   readonly #users: UserEpochs;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
@@ -436,6 +439,26 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
+   * Ties work of several calls to the current user and cluster; during {@link refreshToken}, to the new user. A
+   * receipt or an ID may name something else in the next cluster, and a result must not be sent as the next user.
+   */
+  pin(): {
+    /**
+     * Aborts with the error of the reset `userChanged` or `clusterChanged`. A logout alone does not abort it. If
+     * `refreshToken()` may be running, read it only once `run` has started a call.
+     */
+    readonly signal: AbortSignal;
+    /**
+     * Waits for a running `refreshToken()`, and then runs `call`, which must make its call before any `await`.
+     *
+     * @throws The reason of `signal` if that has aborted, or the error of `refreshToken()`. `call` has not run.
+     */
+    run<Result>(call: () => Promise<Result>): Promise<Result>;
+  } {
+    return createPin(this.#login, () => this.#identity.signal);
+  }
+
+  /**
    * Opens a new session after the last one has expired. Until then, commands and subscriptions reject with
    * `SessionExpired`, unless `onSessionExpired` is `renew`. Does nothing while a session is open.
    *
@@ -538,6 +561,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#endedSession = this.#epoch.end(reset);
     for (const epoch of this.#users.takeAll()) epoch.end(reset);
     this.#calls.interrupt(reset.error);
+    if (reset.reason === 'userChanged' || reset.reason === 'clusterChanged') {
+      this.#identity.abort(reset.error);
+      this.#identity = new AbortController();
+    }
     this.#epoch = new Epoch({ ...this.#epochOptions, seen, isExpired: this.root.commands.isExpired });
   }
 

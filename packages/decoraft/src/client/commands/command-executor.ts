@@ -73,6 +73,8 @@ export class CommandExecutor {
   #isOpening = false;
   /** See {@link holdUntil}. */
   #isHeld = false;
+  /** The session that expired last, and the highest `order` among the commands for its successor. */
+  #expired: { readonly session: number; lastOrder: number } | undefined;
 
   constructor(options: CommandExecutorOptions) {
     const { onSessionExpired: onExpired, ports, sessionTimeoutMs: timeoutMs } = options;
@@ -87,7 +89,7 @@ export class CommandExecutor {
       root: options.root && options.root.#sessions,
       propose: (proposal) => this.#proposeOpening(proposal),
     });
-    this.#sessions.onExpired(({ error }) => this.#expire(error));
+    this.#sessions.onExpired((event) => this.#expire(event));
     this.#deadlines = new DeadlineTimer(ports.clock, (nowMs) => this.#rejectExpired(nowMs));
     onAbort(ports.closed, () => this.#close());
   }
@@ -183,6 +185,20 @@ export class CommandExecutor {
     else command.resolve(reply);
   }
 
+  /**
+   * The application does not manage the sessions of `actAs`. So a command that such a session has certainly not
+   * applied moves to the next session, unless it would run there after a later command.
+   */
+  #handleRejection(command: PendingCommand, error: DecoraftError, session: SessionId): void {
+    this.#settle(command);
+    const { ended, user } = this.#options;
+    const isReplaced = user !== undefined && error.code === 'SessionExpired' && !ended.aborted;
+    const keepsOrder = this.#expired?.session === session && command.order > this.#expired.lastOrder;
+    const isRepeatable = !command.mayBeApplied && !command.createProposal;
+    if (isReplaced && keepsOrder && isRepeatable) this.#add(command.moveTo(command.call));
+    else command.reject(error);
+  }
+
   #add(command: PendingCommand): void {
     const { signal } = command.options;
     if (signal?.aborted) return command.reject(signal.reason);
@@ -190,6 +206,7 @@ export class CommandExecutor {
     if (closedError) return command.reject(closedError);
     if (!this.#window.tryOpen(command.bytes))
       return command.reject(createTooManyError(command.what, this.#pending.size));
+    if (this.#expired) this.#expired.lastOrder = Math.max(this.#expired.lastOrder, command.order);
     command.pendingEntry = this.#pending.add(command);
     command.queueEntry = this.#queue.add(command);
     this.#deadlines.note(command.deadlineMs);
@@ -294,13 +311,15 @@ export class CommandExecutor {
       session,
       window: this.#window,
       queue: this.#queue,
-      onRejected: (command) => this.#settle(command),
+      onRejected: (command, error) => this.#handleRejection(command, error, session),
       onReply: (command, reply) => this.#handleReply(command, reply),
       onExpired: (error) => this.#sessions.expire(session, error),
     });
   }
 
-  #expire(error: DecoraftError): void {
+  #expire({ error, session }: SessionExpired): void {
+    const lastOrder = this.#queue.toArray().reduce((last, { order }) => Math.max(last, order), 0);
+    this.#expired = { session, lastOrder };
     const pipeline = this.#pipeline;
     this.#pipeline = undefined;
     pipeline?.expire(error);

@@ -43,8 +43,8 @@ export interface CommandPipelineOptions extends GroupCallContext {
   readonly window: InFlightWindow;
   /** Commands without a sequence number, in call order; shared with the next session. */
   readonly queue: WaitQueue<PendingCommand>;
-  /** Settles a command that the pipeline rejects. */
-  readonly onRejected: (command: PendingCommand) => void;
+  /** Settles a command that has failed in this session, and rejects or repeats it. */
+  readonly onRejected: (command: PendingCommand, error: DecoraftError) => void;
   /** Settles a command with its reply. */
   readonly onReply: (command: PendingCommand, reply: Reply) => void;
   /** Called when the group reports that the session does not exist. */
@@ -431,8 +431,7 @@ export class CommandPipeline {
 
   #reject(command: PendingCommand, error: DecoraftError): void {
     if (command.isSettled) return;
-    this.#options.onRejected(command);
-    command.reject(error);
+    this.#options.onRejected(command, error);
     this.cancel(command);
   }
 

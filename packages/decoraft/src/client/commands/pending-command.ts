@@ -89,7 +89,7 @@ export class PendingCommand {
     return `${this.call.machine}.${this.call.name}`;
   }
 
-  /** Returns a copy for the group that holds its entity now. This command must never settle its caller. */
+  /** Returns a copy for another group or session. This command must never settle its caller. */
   moveTo(call: MachineCall): PendingCommand {
     const { args, createProposal, options } = this;
     return new PendingCommand({ args, call, createProposal, options, resolvers: this.#resolvers }, 0, this);
@@ -145,7 +145,12 @@ export class PendingCommand {
     // After `Unauthenticated`, a caller would log in and repeat the command.
     const code = mayHaveHappened && cause.code === 'Unauthenticated' ? 'Indeterminate' : cause.code;
     const reset = getDetail(cause, 'reset');
-    return new DecoraftError(code, `${what}: ${getErrorMessageWithoutCode(cause)}; ${effect}`, {
+    // The node advises `renewSession()`, which does not concern the sessions of `actAs`.
+    const isReplaced = this.options.actAs !== undefined && reset === undefined;
+    const problem = isReplaced
+      ? "the user's session has ended, and the next call opens a new one"
+      : getErrorMessageWithoutCode(cause);
+    return new DecoraftError(code, `${what}: ${problem}; ${effect}`, {
       cause,
       data: { mayHaveHappened, ...(reset !== undefined && { reset }) },
       mayHaveHappened,
