@@ -10,6 +10,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { freePeers, until } from '../support/node-process.js';
 import { useBuiltInMachines } from './built-in-machines.js';
@@ -93,6 +94,8 @@ async function run(): Promise<Expected['results']> {
   await endErrands(cluster);
   const results = await query(cluster);
   await cluster.close();
+  // An idle leader still logs its last digest. During the stop, that entry would miss the archive.
+  await sleep(2_000);
   await third.close();
   return results;
 }
