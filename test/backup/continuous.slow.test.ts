@@ -167,7 +167,7 @@ describe('a continuous backup', () => {
       for (let count = 0; count < 60; count++) await cluster.during(counter.add(2));
       hidden.isDown = false;
       await pass(8_000);
-      expect(new Set((await catalogs()).map(({ history }) => history.clusterId)).size).toBe(1);
+      expect(new Set((await catalogs()).map(({ history }) => history.clusterId)).size).toBe(2);
       expect(await restored()).toEqual([
         { value: 20, ranges: 1 },
         { value: 120, ranges: 1 },

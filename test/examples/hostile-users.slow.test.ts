@@ -137,6 +137,11 @@ attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
   expect(teams.get('ada').others).toThrow(DENIED);
 });
 
+attack('operations/erase.md: Profile, Email', 'a user cannot release the address of another', () => {
+  const email = open(entities(printed.Email)).get('ada@example.com');
+  expect(() => email.release('ada')).toThrow('internal');
+});
+
 attack('guide/users.md: Bill', 'a user cannot start or cancel a bill', () => {
   const bill = open(entities(printed.Bill)).get('chess-1');
   expect(() => bill.start('eve')).toThrow(DENIED);

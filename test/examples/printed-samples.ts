@@ -8,7 +8,7 @@ import { PAGES } from '../support/documentation.js';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const CODE_BLOCK = /(?<label>Wrong:|<!-- .* -->)?\n+ *```[jt]sx?\n(?<code>[\s\S]*?)```/g;
-const HAS_USERS = /\b(access|roles|principals?|startedBy|asSystem|createToken|authorize)\b/;
+const HAS_USERS = /\b(access|actAs|roles|principals?|startedBy|asSystem|createToken|authorize)\b/;
 
 /**
  * Returns the samples that have users, except those that a page labels as wrong. A name has the
