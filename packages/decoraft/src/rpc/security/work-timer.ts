@@ -11,7 +11,7 @@ export interface WorkStart {
 
 /**
  * Measures the processor time of synchronous work. On an overloaded host, or at the CPU limit of a container, the
- * process stands still for most of the elapsed time, and no user has caused that.
+ * process is suspended for most of the elapsed time, and no user has caused that.
  */
 export class WorkTimer {
   readonly #clock: Clock;

@@ -1,8 +1,8 @@
 /**
  * # Debts
  *
- * A message that waits for its user's quota also stops the later messages from its sender to its receiver, whoever
- * has caused them. So accepted messages may take a user above its quotas, into *debt*, and the group refuses the
+ * A message that waits for its user's quota also stops the later messages from its sender to its receiver, also
+ * those of other users. So accepted messages may take a user above its quotas, into *debt*, and the group refuses the
  * commands that would send more. With a quota of 10 MB:
  *
  * - Above 10 MB, the user's commands are refused if they add data, or send a message with data.
