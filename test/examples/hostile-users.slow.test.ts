@@ -48,6 +48,7 @@ const CALLERS = [
   'guide/shop.md: vite.config.ts',
   'guide/workflows.md: expenses.ts',
   'guide/workflows.md: expense-test.ts',
+  'stacks/nextjs.md: lib/server.ts',
 ];
 
 const attacked = new Set<string>();
