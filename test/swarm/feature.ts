@@ -105,8 +105,8 @@ export class Caller extends MachineClient {
     return this.command(name, args);
   }
 
-  read<Result = number>(name: string): Promise<Result> {
-    return this.query(name, [], 'linearizable');
+  read<Result = number>(name: string, ...args: unknown[]): Promise<Result> {
+    return this.query(name, args, 'linearizable');
   }
 
   listen(name: string, listener: (value: unknown) => void, ...args: unknown[]): Promise<Unsubscribe> {

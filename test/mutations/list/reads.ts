@@ -3,6 +3,27 @@ import type { Mutation } from '../mutation.js';
 /** Reads and leases: C35 to C38. */
 export const READS: readonly Mutation[] = [
   {
+    name: 'slices: queries run without a break',
+    test: 'test/overload/queries.test.ts',
+    file: 'packages/decoraft/src/host/common/read-scheduler.ts',
+    find: 'SLICE_MS = 4',
+    replace: 'SLICE_MS = Infinity',
+  },
+  {
+    name: 'slices: no query is refused',
+    test: 'test/overload/queries.test.ts',
+    file: 'packages/decoraft/src/host/services/query-service.ts',
+    find: 'MAX_QUEUED_MS = 1_000',
+    replace: 'MAX_QUEUED_MS = Infinity',
+  },
+  {
+    name: 'slices: all connections share one queue',
+    test: 'test/overload/queries.test.ts',
+    file: 'packages/decoraft/src/host/services/query-service.ts',
+    find: 'reads.run(call.connection.id,',
+    replace: 'reads.run(0,',
+  },
+  {
     name: 'a read is served without confirmation by a quorum',
     test: 'packages/decoraft/test/raft/reads.test.ts',
     point: 'C35',

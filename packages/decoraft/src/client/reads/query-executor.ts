@@ -68,6 +68,8 @@ interface QueryBatch {
   bytes: number;
   /** The most queries in one request; lowered if a node is overloaded. */
   maxCalls: number;
+  /** The number of attempts that an overloaded node has refused. */
+  overloadCount: number;
 }
 
 /**
@@ -95,7 +97,9 @@ export class QueryExecutor {
       !areEqual(batch.options, options) ||
       !fitsBatch(batch.queries.length + 1, batch.bytes + length)
     ) {
-      this.#batches.push((batch = { options, queries: [], bytes: 0, maxCalls: MAX_BATCH_CALLS }));
+      this.#batches.push(
+        (batch = { options, queries: [], bytes: 0, maxCalls: MAX_BATCH_CALLS, overloadCount: 0 }),
+      );
     }
     batch.queries.push({ call, args, resolvers, refusal: undefined });
     batch.bytes += length;
@@ -161,18 +165,20 @@ export class QueryExecutor {
       throw new DecoraftError('InvalidArgument', message);
     }
     const observed = readToken === undefined ? NOTHING_SEEN : seen.read(readToken);
+    // An overload must neither move all queries to the leader, nor make the nodes take costly precautions.
+    const failureCount = attempt.number - batch.overloadCount;
     const send = (route: Route, queries: readonly PendingQuery[]): Promise<BatchResponse> => {
       const payload = encodeQuery({
         calls: queries.map(({ args, call }) => encodeCall(call, args)),
         consistency,
         cluster: seen.cluster || observed.cluster,
         minIndex: Math.max(seen.value, observed.index),
-        isRetry: attempt.number > 0,
+        isRetry: failureCount > 0,
       });
       return callGroup(this.#caller, route, QUERY, payload, attempt);
     };
     // After two nodes that lag behind, try the leader, which never does.
-    const needsLeader = consistency === 'lease' || attempt.number >= 2;
+    const needsLeader = consistency === 'lease' || failureCount >= 2;
     const connect = (): Promise<Route> =>
       needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
     const connected = needsLeader ? nodes.connectedLeader : nodes.findConnected();
@@ -181,8 +187,10 @@ export class QueryExecutor {
       try {
         return await this.#queryNode(batch, route, send, attempt);
       } catch (thrown) {
-        if (isOverloaded(thrown))
+        if (isOverloaded(thrown)) {
+          batch.overloadCount += 1;
           batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
+        }
         refused.push(route.address);
         const other = needsOtherBuild(thrown) && (await nodes.toOther(refused));
         if (!other) throw thrown;

@@ -1,5 +1,6 @@
 import type { Clock, Logger, PendingWaits, Random } from '../../base/index.js';
 import type { Channel, ChannelPool } from '../../rpc/index.js';
+import type { ReadScheduler } from './read-scheduler.js';
 
 /** Connections to other servers, shared by all groups of this server. */
 export interface Channels extends Pick<ChannelPool, 'channel' | 'lastError' | 'peek'> {
@@ -43,6 +44,8 @@ export interface HostPorts {
   readonly heap: HeapGauge;
   /** The heap together with binary data, limited by the container or the computer. */
   readonly memory: HeapGauge;
+  /** Shared by all groups of this server. */
+  readonly reads: ReadScheduler;
   /** Lists operations that take longer than usual. */
   readonly waits: PendingWaits;
   /** Connections to the other servers. Messages may be lost, repeated and reordered. */

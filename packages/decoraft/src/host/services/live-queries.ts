@@ -31,7 +31,6 @@ import {
 import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '../../state-machine/index.js';
 import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from '../common/access.js';
-import type { HostPorts } from '../common/ports.js';
 import type { Duty } from '../duties/duty.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -46,8 +45,7 @@ const MAX_LIVE_QUERIES = 100_000;
 const READ_BYTES = 256;
 /** How often permissions and the node's contact with a leader are checked. */
 const CHECK_MS = 1_000;
-/** After this time or size, live queries let other work run. */
-const SLICE_MS = 2;
+/** After this size, a stream lets the others run. */
 const ITEM_BYTES = 32_768;
 /** Upper bound of the bytes that an item adds to one response. */
 const UPDATE_HEAD_BYTES = 17;
@@ -87,42 +85,10 @@ interface LiveQuery {
   keptBytes: number;
 }
 
-/**
- * The memory and time that all streams share. Thousands of clients must not delay heartbeats and commands.
- */
-class Budget {
+/** Shared by all streams of a group. They also share one queue for time, so that thousands delay no other query. */
+interface Budget {
   /** The total weight of all queries. */
-  weight = 0;
-  readonly #ports: HostPorts;
-  readonly #waiting = new Set<(untilMs: number) => void>();
-
-  constructor(ports: HostPorts) {
-    this.#ports = ports;
-  }
-
-  /** Runs `work` in a later turn of the event loop, after the work of streams that have waited longer. */
-  run<Result>(work: (untilMs: number) => Result | Promise<Result>): Promise<Result> {
-    if (this.#waiting.size === 0) this.#ports.soon(() => this.#runSlice());
-    return new Promise((resolve, reject) => {
-      this.#waiting.add((untilMs) => {
-        try {
-          resolve(work(untilMs));
-        } catch (thrown) {
-          reject(thrown);
-        }
-      });
-    });
-  }
-
-  #runSlice(): void {
-    const { clock } = this.#ports;
-    const untilMs = clock.monotonicMs() + SLICE_MS;
-    for (const work of this.#waiting) {
-      if (clock.monotonicMs() > untilMs) return this.#ports.soon(() => this.#runSlice());
-      this.#waiting.delete(work);
-      work(untilMs);
-    }
-  }
+  weight: number;
 }
 
 /** The live queries of one client. */
@@ -212,7 +178,8 @@ class LiveStream {
     for (;;) {
       if (this.#outdated.size === 0 && !this.#error)
         await new Promise<void>((resolve) => (this.#wake = resolve));
-      const updates = await this.#budget.run<readonly LiveUpdate[] | void>((untilMs) => {
+      const { reads } = this.#host.ports;
+      const updates = await reads.runLater<readonly LiveUpdate[] | void>(this.#budget, (untilMs) => {
         if (this.#error) throw this.#error;
         const node = getStartedNode(this.#host);
         node.verification.assertUsable();
@@ -298,7 +265,7 @@ export class LiveQueryService implements Duty {
   constructor(host: GroupHost, queries: QueryService, { reads }: AdmissionControllers) {
     this.#host = host;
     this.#queries = queries;
-    this.#budget = new Budget(host.ports);
+    this.#budget = { weight: 0 };
     this.methods = [
       { kind: 'stream', name: GROUP_METHOD.live, handle: (_, call) => this.#open(call) },
       {

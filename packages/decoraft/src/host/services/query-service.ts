@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError, hasCode, withTimeout } from '../../base/index.js';
+import { type CheckAccess, createRefusal, DecoraftError, hasCode, withTimeout } from '../../base/index.js';
 import {
   type Consistency,
   countOutcomeBytes,
@@ -6,8 +6,8 @@ import {
   encodeResponse,
   isChildGroup,
   MAX_PART_BYTES,
+  type Outcome,
   type QueryRequest,
-  type Reply,
 } from '../../protocol/index.js';
 import type { CallContext } from '../../rpc/index.js';
 import { createNewCallCheck, measure } from '../common/access.js';
@@ -22,6 +22,25 @@ const MAX_BEHIND_MS = 1_000;
 /** The part of `maxLeaderlessMs` after which live queries try another node. */
 const DOUBT_SHARE = 0.2;
 
+/**
+ * A request that has waited this long for time gets the results so far, or `Overloaded`. Far below the timeout of an
+ * attempt, after which the client would repeat the request elsewhere while this node still works on it.
+ */
+const MAX_QUEUED_MS = 1_000;
+const RETRY_AFTER_MS = 250;
+/** A batch with larger results responds at the end of its slice, so that waiting batches take little memory. */
+const MAX_KEPT_BYTES = 65_536;
+
+/** A request with the outcomes of its first queries. */
+interface Batch {
+  readonly node: RaftNode;
+  readonly request: QueryRequest;
+  readonly call: CallContext;
+  readonly checkAccess: CheckAccess | undefined;
+  readonly outcomes: Outcome[];
+  bytes: number;
+}
+
 /** Queries answered by a node since its start, by consistency level. */
 export interface ReadCounts extends Readonly<Record<Consistency, number>> {
   /** Session reads for which this node first had to catch up with its client. */
@@ -30,7 +49,7 @@ export interface ReadCounts extends Readonly<Record<Consistency, number>> {
 
 /**
  * Answers queries on any node as soon as it is fresh enough for their consistency level. If it already is,
- * the answer is synchronous.
+ * and has time for reads, the answer is synchronous.
  */
 export class QueryService {
   readonly #host: GroupHost;
@@ -53,44 +72,69 @@ export class QueryService {
     const node = getStartedNode(this.#host);
     const request = decodeQuery(payload);
     const fresh = this.waitUntilFresh(node, request, call);
-    if (!fresh && !node.snapshots.whenRestored()) return this.#answer(node, request, call);
-    return this.#respondWhenFresh(node, request, fresh, call);
+    const { group, ports } = this.#host;
+    const batch: Batch = {
+      node,
+      request,
+      call,
+      checkAccess: createNewCallCheck(call, group),
+      outcomes: [],
+      bytes: 0,
+    };
+    const mayRunNow = !fresh && !node.snapshots.whenRestored() && ports.reads.hasTime;
+    const response = mayRunNow ? ports.reads.runNow((untilMs) => this.#runSlice(batch, untilMs)) : undefined;
+    return response ?? this.#respondLater(batch, fresh);
   }
 
-  async #respondWhenFresh(
-    node: RaftNode,
-    request: QueryRequest,
-    fresh: Promise<void> | undefined,
-    call: CallContext,
-  ): Promise<Uint8Array> {
-    await fresh;
-    // All queries that have waited for one confirmation continue in this turn.
+  async #respondLater(batch: Batch, fresh: Promise<void> | undefined): Promise<Uint8Array> {
+    const { call, node, outcomes } = batch;
+    const { clock, reads } = this.#host.ports;
     const whenReady = () => node.snapshots.whenRestored() ?? call.caller?.account?.whenReady();
-    do await whenReady();
-    while (call.isAwaited && whenReady());
-    getStartedNode(this.#host);
-    // The query may have been pending for long. Skip it if the caller has gone.
-    if (!call.isAwaited)
-      throw new DecoraftError('Cancelled', 'the caller cancelled the query or disconnected');
-    return measure(call, () => this.#answer(node, request, call));
+    let queuedMs = 0;
+    await fresh;
+    for (;;) {
+      await whenReady();
+      const sinceMs = clock.monotonicMs();
+      const response = await reads.run(call.connection.id, (untilMs) => {
+        getStartedNode(this.#host);
+        if (!call.isAwaited)
+          throw new DecoraftError('Cancelled', 'the caller cancelled the query or disconnected');
+        if (whenReady()) return undefined;
+        if (queuedMs + clock.monotonicMs() - sinceMs < MAX_QUEUED_MS)
+          return measure(call, () => this.#runSlice(batch, untilMs));
+        if (outcomes.length === 0) throw createOverloadError(node);
+        return this.#respond(batch);
+      });
+      if (response) return response;
+      queuedMs += clock.monotonicMs() - sinceMs;
+    }
   }
 
-  #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
-    node.verification.assertUsable();
-    const checkAccess = createNewCallCheck(call, this.#host.group);
-    const { cluster, leaderAddress, replica, state } = node;
-    const replies: Reply[] = [];
-    let bytes = 0;
-    for (const query of request.calls) {
+  /** Runs the next queries of a batch. Returns the response, unless the time has run out first. */
+  #runSlice(batch: Batch, untilMs: number): Uint8Array | undefined {
+    const { call, checkAccess, node, outcomes, request } = batch;
+    const { containment, replica, verification } = node;
+    verification.assertUsable();
+    for (const query of request.calls.slice(outcomes.length)) {
       const outcome = request.isRetry
-        ? node.containment.runRetry(() => replica.query(query, checkAccess))
+        ? containment.runRetry(() => replica.query(query, checkAccess))
         : replica.query(query, checkAccess);
-      replies.push({ index: replica.visibleIndex, term: state.term, outcome });
-      bytes += countOutcomeBytes(outcome);
-      // A small request must not fill the memory with results, or take the event loop. The client repeats the
-      // rest.
-      if (bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs()) break;
+      outcomes.push(outcome);
+      batch.bytes += countOutcomeBytes(outcome);
+      // A small request must not fill the memory with results, or exceed a quota. The client repeats the rest.
+      const mustEnd = batch.bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs();
+      if (mustEnd || outcomes.length === request.calls.length) break;
+      if (this.#host.ports.clock.monotonicMs() <= untilMs) continue;
+      if (batch.bytes > MAX_KEPT_BYTES) break;
+      return undefined;
     }
+    return this.#respond(batch);
+  }
+
+  #respond({ call, node, outcomes, request }: Batch): Uint8Array {
+    const { cluster, leaderAddress, replica, state } = node;
+    // Entries may have been applied between two slices. Later reads of the client must not precede any of these.
+    const replies = outcomes.map((outcome) => ({ index: replica.visibleIndex, term: state.term, outcome }));
     this.#counts[request.consistency] += replies.length;
     return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
   }
@@ -217,6 +261,12 @@ function createCutOffError({ id, leadership: { leaderlessMs } }: RaftNode): Deco
       "another node, or read with consistency 'local'",
     { data: { appended: false, isCutOff: true } },
   );
+}
+
+function createOverloadError({ id }: RaftNode): DecoraftError {
+  const problem = `node ${id} has had no time for this query within ${MAX_QUEUED_MS} ms`;
+  const remedy = 'retry later, or make the slowest queries cheaper';
+  return createRefusal('Overloaded', `${problem}; ${remedy}`, { retryAfterMs: RETRY_AFTER_MS });
 }
 
 function createLagError({ id, leaderAddress, replica }: RaftNode): DecoraftError {

@@ -29,6 +29,7 @@ import {
   type RaftNodeOptions,
   resolveSettings,
   Volume,
+  ReadScheduler,
 } from '../../host/index.js';
 import { localProject } from '../../project/index.js';
 import {
@@ -73,6 +74,7 @@ const LARGE_MACHINE =
 /** A quarter of the default quota, because sizes are estimates. */
 const ENTITY_HEAP_FRACTION = 1 / 8;
 const entityMemoryByServer = new WeakMap<object, EntityMemory>();
+const readsByServer = new WeakMap<object, ReadScheduler>();
 const volumeByServer = new WeakMap<object, Volume>();
 
 interface GroupOptions extends RaftServiceOptions {
@@ -233,9 +235,12 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   const { clock = systemClock, random = secureRandom, soon = afterEventLoopTurn } = options;
   const logger = createSafeLogger(options.logger ?? stderrLogger());
   const ownLogger = createChildLogger(logger, { node, group });
+  const reads = readsByServer.get(server) ?? new ReadScheduler(clock, soon);
+  readsByServer.set(server, reads);
   return {
     clock,
     random,
+    reads,
     logger: ownLogger,
     heap: processHeap,
     memory: processMemory,

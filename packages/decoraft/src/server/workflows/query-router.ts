@@ -1,7 +1,7 @@
 import { createRefusal, type Logger, ThrottledLogger } from '../../base/index.js';
 import { getLeaderNode, type GroupHost } from '../../host/index.js';
 import { GROUP_METHOD, isChildGroup } from '../../protocol/index.js';
-import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { StepQuery, StepReply } from '../../state-machine/index.js';
 import { reportFailedAttempt } from './failed-attempt.js';
@@ -48,9 +48,16 @@ export class QueryRouter {
   async run(query: StepQuery): Promise<StepReply> {
     const account = query.principal && this.#server.getAccount(query.principal);
     const whenReady = () => getLeaderNode(this.#host).snapshots.whenRestored() ?? account?.whenReady();
-    // Always waits once, because the caller may be in the middle of a scan.
-    do await whenReady();
-    while (whenReady());
+    for (;;) {
+      // Always waits once, because the caller may be in the middle of a scan.
+      await whenReady();
+      const { reads } = this.#host.ports;
+      const reply = await reads.run(this, () => (whenReady() ? undefined : this.#read(query, account)));
+      if (reply) return reply;
+    }
+  }
+
+  #read(query: StepQuery, account: Account | undefined): StepReply | Promise<StepReply> {
     const { containment, replica, state } = getLeaderNode(this.#host);
     // Until its first snapshot, a new replica of a part looks like a whole group without entities.
     if (!replica.split.isChild && isChildGroup(this.#host.group))
