@@ -41,7 +41,7 @@ beforeAll(async () => {
       tuning: { limits: { maxConnections: 100, maxUserHeapBytes: 4 << 20 } },
       auth: ({ token }) => (token && !deletedKeys.has(token) ? { id: token, roles: [] } : undefined),
       authorize(_, { args: [first] }) {
-        if (first === 'busy') for (const untilMs = performance.now() + 10; performance.now() < untilMs;);
+        if (first === 'busy') spin(10);
         if (String(first).startsWith('\n')) throw new Error(String(first));
         return !closedTopics.has(first);
       },
@@ -307,3 +307,13 @@ it.each([
   expect(probe.resume().statusCode).toBe(200);
   await dial(address, await cluster.createToken('root', 'decoraft:admin'));
 });
+
+/** Takes this much processor time and elapsed time. A quota counts the smaller of the two. */
+function spin(durationMs: number): void {
+  const startMs = performance.now();
+  const startUsage = process.cpuUsage();
+  for (let spentMs = 0; spentMs < durationMs;) {
+    const { system, user } = process.cpuUsage(startUsage);
+    spentMs = Math.min(performance.now() - startMs, (system + user) / 1_000);
+  }
+}
