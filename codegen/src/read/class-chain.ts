@@ -124,7 +124,7 @@ export function getMemberName(node: ClassMemberTypes): string {
 }
 
 /** Hooks that Decoraft calls. They are never operations. */
-const HOOKS: ReadonlySet<string> = new Set([
+export const HOOKS: ReadonlySet<string> = new Set([
   'migrate',
   'restore',
   'restored',

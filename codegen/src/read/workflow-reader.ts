@@ -2,7 +2,7 @@
 import { ADVANCE, RESUME, STOP } from 'decoraft/internal/protocol';
 import { type ClassDeclaration, type ClassMemberTypes, Node } from 'ts-morph';
 import type { DecoratorName, MemberModel, WorkflowModel } from '../model.js';
-import { type ClassChain, getMemberName, type PublicMember } from './class-chain.js';
+import { type ClassChain, getMemberName, HOOKS, type PublicMember } from './class-chain.js';
 import type { Locate } from './positions.js';
 import { findRepeatedSteps, findUnusedSteps } from './step-uses.js';
 
@@ -23,17 +23,7 @@ const INHERITED: ReadonlyMap<string, DecoratorName> = new Map([
 ]);
 
 /** Members that the class or its client has, and hooks for state. */
-const RESERVED = new Set([
-  ...INHERITED.keys(),
-  'start',
-  'result',
-  'migrate',
-  'restore',
-  'restored',
-  'sessionEnded',
-  'beforeErasure',
-  'snapshot',
-]);
+const RESERVED = new Set([...INHERITED.keys(), 'start', 'result', ...HOOKS]);
 
 const NOT_GIVEN = { kind: 'not-given' } as const;
 
