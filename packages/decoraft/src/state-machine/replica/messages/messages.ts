@@ -14,8 +14,9 @@
  *    rarely causes that, because it refuses the sending command first: see `../debts.ts`.
  * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
  *    next turn: see `../group-ledger.ts`. It only delays later messages of the same sender.
- * 4. The command throws, or can never fit. The letter becomes a **dead letter**, which stays until an operator retries or discards
- *    it. If there is no room for another dead letter, it waits instead.
+ * 4. The command throws, can never fit, or has delayed other users for too long while it lacked a quota. The letter
+ *    becomes a **dead letter**, which stays until an operator retries or discards it. If there is no room for another
+ *    dead letter, a letter whose command throws waits instead.
  *
  * While an operator has **paused** its receiver, a letter gets no attempt, and keeps its place in its
  * mailbox.
@@ -361,8 +362,8 @@ export class Messages implements Delivery {
   }
 
   /**
-   * Returns the log time at which the first letter reaches a stage. A user can keep its quota full forever, and must not stop
-   * the messages of others that way, such as the one that removes its access. So its message gets more room, and then fails.
+   * Returns the log time at which the first letter of a mailbox gets more room, or fails. A user can keep its quota
+   * full forever. That must not stop the messages of other users, such as the message that removes its access.
    */
   #getDeadlineMs({ blocksOthers, first }: Mailbox, stage: keyof Semantics['messages']['blocking']): number {
     return blocksOthers && !first.message.reply
@@ -380,11 +381,8 @@ export class Messages implements Delivery {
   }
 
   #mayContinue(mailbox: Mailbox): boolean {
-    const {
-      first: { message },
-      isShared,
-      need,
-    } = mailbox;
+    const { isShared, need } = mailbox;
+    const { message } = mailbox.first;
     // The room may be gone again at the user's turn, so the mailbox keeps its need until then. A shared mailbox
     // cannot wait for a turn, because it has the messages of other users.
     if (!isShared && !this.#core.quotas.mayRun(message.principal, 'calls')) return false;
