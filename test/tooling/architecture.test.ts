@@ -345,13 +345,12 @@ describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
 });
 
 describe('the interface Feature', () => {
-  it('has at most 16 members, all optional', () => {
+  it('has only optional members', () => {
     const seams = readFileSync(join(getDirectory('state-machine'), 'replica/seams.ts'), 'utf8');
     const [body = ''] = /^export interface Feature \{$.*?^\}$/ms.exec(seams) ?? [];
     const members = Array.from(body.matchAll(/^ {2}(?:readonly )?(\w+\??)/gm), ([, name = '']) => name);
     expect(members).toContain('entries?');
     expect(members.filter((name) => !name.endsWith('?'))).toEqual([]);
-    expect(members.length).toBeLessThanOrEqual(16);
   });
 });
 

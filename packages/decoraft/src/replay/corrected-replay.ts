@@ -180,7 +180,7 @@ export class CorrectedReplay {
       this.#guard(() => candidate.beforeChange(replica, { machine, key }));
     replay.afterCommand = (...command) => this.#guard(() => candidate.afterCommand(replica, ...command));
     replica.erasures.onErased = (address) => this.#guard(() => candidate.afterErasure(replica, address));
-    replica.features.onIntervention = (address, action) =>
+    replay.afterIntervention = (address, action) =>
       this.#guard(() => candidate.afterIntervention(replica, address, action));
     replay.afterRepair = (repair) => this.#guard(() => candidate.afterRepair(replica, repair));
   }

@@ -55,6 +55,7 @@ import { Reloader } from './machines/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './machines/upgrades.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
+import type { InterventionListener } from './messages/delivery.js';
 import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './pausable.js';
 import { GroupLedger } from './group-ledger.js';
@@ -76,7 +77,7 @@ interface StartedEntry {
   readonly work: Pausable<Applied>;
 }
 
-export interface CoreOptions extends CommandListeners {
+export interface CoreOptions extends CommandListeners, InterventionListener {
   /**
    * Returns hashes of further replicated state that this replica does not hold, as of the entry being
    * applied. They are compared with those of other nodes. Must be synchronous and use IDs that no machine

@@ -14,7 +14,7 @@ import type {
   SubscribeProposal,
 } from '../../protocol/index.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
-import type { Address, Backlog, Message } from './messages/delivery.js';
+import type { Backlog, Message } from './messages/delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations } from './machines/machine-versions.js';
@@ -39,6 +39,14 @@ export interface Feature {
   readonly section?: Section;
   readonly ownership?: Ownership;
   readonly guard?: Guard;
+  readonly holder?: Holder;
+  /**
+   * The machines whose timers and messages must not run. The feature changes this one set in place, stores it in
+   * snapshots, and calls `Messages.wakeResumed` after a removal.
+   */
+  readonly pausedMachines?: ReadonlySet<MachineId>;
+  /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
+  readonly openMeter?: (method: string, argumentBytes: number, run: CommandRun) => CommandMeter | undefined;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
@@ -219,34 +227,24 @@ export class Features {
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
   ownership = OWNS_EVERYTHING;
-  /**
-   * The machines whose timers and messages must not run. The feature that changes the set stores it in
-   * snapshots, and calls `Messages.wakeResumed` after a removal.
-   */
-  readonly pausedMachines = new Set<MachineId>();
-  /** A feature that keeps data for users adds itself here. */
+  pausedMachines: ReadonlySet<MachineId> = new Set();
   readonly holders: Holder[] = [];
-  /** Set by the feature that charges commands, and called before each. Throws `ShortageError` to refuse it. */
-  openMeter:
-    | ((method: string, argumentBytes: number, run: CommandRun) => CommandMeter | undefined)
-    | undefined;
-  /**
-   * Set by a replay. Called when an operator has changed an instance or its pending work. Must not throw.
-   *
-   * @param action Completes the sentence "an operator has …".
-   */
-  onIntervention: ((address: Address, action: string) => void) | undefined;
+  openMeter: Feature['openMeter'];
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
 
   add(feature: Feature): void {
-    const { calls, commandVerifier, entries, events, ownership, queryVerifier } = feature;
+    const { calls, commandVerifier, entries, events, holder, ownership, pausedMachines, queryVerifier } =
+      feature;
     this.all.push(feature);
     Object.assign(this.entries, entries);
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
     if (ownership) this.ownership = ownership;
+    if (holder) this.holders.push(holder);
+    if (pausedMachines) this.pausedMachines = pausedMachines;
+    this.openMeter ??= feature.openMeter;
     this.guard ??= feature.guard;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;

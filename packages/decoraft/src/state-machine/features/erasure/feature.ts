@@ -195,7 +195,7 @@ export class Erasures implements Feature {
     const error = new DecoraftError('NotFound', 'the entity was erased, with its unread events');
     effects.addNotices(subscriptions.end(subscribers, error));
     this.onErased?.(address);
-    features.onIntervention?.(address, 'erased it');
+    options.onIntervention?.(address, 'erased it');
   }
 
   #failParentStep(machine: EntityAddress['machine'], journal: Journal): void {
@@ -214,11 +214,11 @@ export class Erasures implements Feature {
 
   /** Removes the IDs of the principals from the accounts and signals of an entity that stays. */
   #leaveEntity({ key, machine }: EntityAddress, { hasPrincipal }: Matcher): void {
-    const { features, live } = this.#replica;
+    const { features, live, options } = this.#replica;
     const store = findStore(this.#replica, machine);
     const record = features.ownership.holds(key) ? store?.readRecord(key) : undefined;
     if (!store || !record) return;
-    features.onIntervention?.({ machine, key }, 'erased one of its writers');
+    options.onIntervention?.({ machine, key }, 'erased one of its writers');
     const { header, state } = decodeRecord(record);
     const timers = header.timers.map((timer) => hidePayer(timer, hasPrincipal));
     if (!header.meter && timers.every((timer, at) => timer === header.timers[at])) return;

@@ -27,7 +27,7 @@ export class KeyedCommands implements Feature {
     check: (call, context) => this.#check(call, context),
     findFirstUse: (call, checkAccess) => this.#core.checker.findFirstUse(this.unwrap(call), checkAccess),
   };
-  readonly #holder: Holder = {
+  readonly holder: Holder = {
     getUsed: (user, holding) => (holding === 'keyBytes' ? this.state.getBytes(user) : 0),
     getTotal: (holding) => (holding === 'keyBytes' ? this.state.userBytes : 0),
     listUsers: () => this.state.listOwners(),
@@ -39,7 +39,6 @@ export class KeyedCommands implements Feature {
   constructor(core: ReplicaCore) {
     this.#core = core;
     core.register(KEYS_NAME, this.state);
-    core.features.holders.push(this.#holder);
   }
 
   /** Returns the command that a keyed call carries, or any other call itself. Throws for a malformed one. */

@@ -215,8 +215,8 @@ export class OperatorCalls implements Feature {
 
   /** Leaves out values and arguments, which may be secret. `decoraft replay` has them. */
   #report(action: string, { key, machine }: Address, principal: Principal | undefined): void {
-    const { effects, features, visibleIndex: index } = this.#core;
-    features.onIntervention?.({ machine, key }, action);
+    const { effects, options, visibleIndex: index } = this.#core;
+    options.onIntervention?.({ machine, key }, action);
     effects.addEffects([{ kind: 'operator-acted', index, action, key, operator: principal?.id }]);
   }
 }

@@ -61,12 +61,15 @@ export class Pauses implements Feature {
   /**
    * The machines of {@link order}, and those that a part only resumes after its switch: see {@link update}.
    */
-  readonly #paused: Set<MachineId>;
+  readonly #paused = new Set<MachineId>();
   #order = NO_ORDER;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
-    this.#paused = core.features.pausedMachines;
+  }
+
+  get pausedMachines(): ReadonlySet<MachineId> {
+    return this.#paused;
   }
 
   get order(): PauseOrder {

@@ -220,7 +220,7 @@ export class Candidate {
     this.afterIntervention(actual, tracked, 'repaired it');
   }
 
-  /** See `Features.onIntervention`. A return to an earlier moment undoes interventions on purpose. */
+  /** See `InterventionListener`. A return to an earlier moment undoes interventions on purpose. */
   afterIntervention(actual: EntityReplica, address: Address, action: string): void {
     const tracked = this.#options.releases && this.#track(actual, address);
     if (tracked) addDoubt(tracked, `an operator has ${action}`);

@@ -199,7 +199,7 @@ export class MachineMeters implements Feature {
     },
     convertForRestore: (head) => head,
   };
-  readonly #holder: Holder = {
+  readonly holder: Holder = {
     getUsed: (user, holding) => this.#sum(holding, (shares) => shares.get(user)),
     getTotal: (holding) => this.#sum(holding, (shares) => shares.total - shares.get(NO_USER)),
     listUsers: () => this.listUsers(),
@@ -209,19 +209,13 @@ export class MachineMeters implements Feature {
 
   constructor(core: ReplicaCore) {
     this.#core = core;
-    core.features.holders.push(this.#holder);
-    core.features.openMeter = this.#openMeter;
   }
 
   get #rules(): Semantics['machineMeters'] {
     return this.#core.semantics.machineMeters;
   }
 
-  readonly #openMeter = (
-    method: string,
-    argumentBytes: number,
-    run: CommandRun,
-  ): CommandMeter | undefined => {
+  readonly openMeter = (method: string, argumentBytes: number, run: CommandRun): CommandMeter | undefined => {
     const { machine, position } = run;
     const meters = this.#meters;
     if (machine.key !== undefined || !(position.principal?.quotas ?? meters.has(machine.id)))

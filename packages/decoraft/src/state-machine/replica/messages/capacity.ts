@@ -221,7 +221,7 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
-  readonly features: Pick<Features, 'onIntervention' | 'ownership' | 'pausedMachines' | 'sinks'>;
+  readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
   readonly tables: TableStores;

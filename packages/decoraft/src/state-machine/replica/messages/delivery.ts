@@ -136,3 +136,13 @@ export function countCall(ledger: Ledger, call: DeferredCall, change: 1 | -1): v
   const user = getUser(call.principal);
   if (user !== undefined) ledger.add(user, change * weighCall(call));
 }
+
+/** Observes the actions of operators on this node, which a repair cannot repeat. */
+export interface InterventionListener {
+  /**
+   * Called when an operator has changed an instance or its pending work. Must not throw.
+   *
+   * @param action Completes the sentence "an operator has …".
+   */
+  readonly onIntervention?: (address: Address, action: string) => void;
+}

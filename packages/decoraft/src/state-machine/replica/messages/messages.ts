@@ -56,6 +56,7 @@ import type {
   Delivery,
   DeliveryFailure,
   DeliveryOutcome,
+  InterventionListener,
   Message,
   NewMessage,
   ReplyKind,
@@ -97,6 +98,7 @@ interface Privileges {
 }
 
 interface Core extends Resources {
+  readonly options: InterventionListener;
   /** See `CommandRunner.deliver`. */
   readonly commands: { deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome };
 }
@@ -616,7 +618,7 @@ export class Messages implements Delivery {
   }
 
   #reportIntervention(message: Message, verb: string): void {
-    this.#core.features.onIntervention?.(
+    this.#core.options.onIntervention?.(
       message,
       `${verb} the ${getKind(message)} ${formatCommand(this.#core, message)}`,
     );
