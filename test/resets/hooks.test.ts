@@ -55,3 +55,16 @@ it('useEvent repeats a subscription that a reset has interrupted, without an err
   await cluster.pass(200);
   expect([events, hook.results.filter(Boolean)]).toEqual([['drums'], []]);
 });
+
+it('useEvent repeats a subscription whose token was refused', async () => {
+  const { cluster, link, login, notes, page, resets, setUser } = await startSite();
+  login.respond = () => 'Unauthorized';
+  link.cut();
+  await cluster.until('the page is offline', () => page.status === 'reconnecting');
+  const hook = renderHook(() => useEvent(notes.onAdded, () => undefined), undefined);
+  await cluster.until('the refusal', () => hook.current?.code === 'Unauthenticated');
+  setUser('ada');
+  // The hook waits in real time.
+  await expect.poll(() => cluster.pass(500).then(() => hook.current)).toBeUndefined();
+  expect(resets).toEqual([]);
+});

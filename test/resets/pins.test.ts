@@ -136,7 +136,7 @@ describe('with another user', () => {
     expect(await cluster.during(former)).toMatchObject({ data: { reset: 'userChanged' } });
     // Bob polls in real time until Ada's lease has ended.
     await cluster.pass(31_000, 100);
-    await expect.poll(() => cluster.pass(100).then(() => loaded), { timeout: 10_000 }).toBe('Bob');
+    await expect.poll(() => cluster.pass(100).then(() => loaded)).toBe('Bob');
     expect(link.sentText).not.toContain('secret of Ada');
   });
 });

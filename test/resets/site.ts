@@ -1,6 +1,6 @@
 import { CronJobs, Elections, Locks, Queues, ResultStore } from '@decoraft/collections';
 import type { ConnectOptions, DecoraftError, Dialer } from 'decoraft/client';
-import { createRefusal } from 'decoraft/internal/base';
+import { createRefusal, sleep } from 'decoraft/internal/base';
 import type { Connection } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
@@ -29,6 +29,8 @@ export const catchError = (call: Promise<unknown>) =>
 class Link implements Dialer {
   isUp = true;
   losesResponses = false;
+  /** Dials of this address take a minute. */
+  slowAddress: string | undefined;
   /** All bytes that the page has sent. */
   sentText = '';
   readonly #cluster: VirtualCluster;
@@ -38,8 +40,9 @@ class Link implements Dialer {
     this.#cluster = cluster;
   }
 
-  readonly dial: Dialer['dial'] = async (_address, events, options) => {
+  readonly dial: Dialer['dial'] = async (address, events, options) => {
     if (!this.isUp) throw createRefusal('Unavailable', 'offline');
+    if (address === this.slowAddress) await sleep(this.#cluster.clock, 60_000);
     const message = (bytes: Uint8Array) => void (this.losesResponses || events.message(bytes));
     const connection = await this.#cluster.network.dial(
       this.#cluster.address('a'),
@@ -63,7 +66,7 @@ class Link implements Dialer {
   }
 }
 
-function startNode(cluster: VirtualCluster): Promise<void> {
+function startNode(cluster: VirtualCluster, revoked: ReadonlySet<string>): Promise<void> {
   return cluster.startNode('a', {
     peers: { a: cluster.address('a') },
     machines: {
@@ -76,6 +79,7 @@ function startNode(cluster: VirtualCluster): Promise<void> {
       bills: entities(Bill),
     },
     services: { greeter: new Greeter() },
+    isRevoked: ({ id }) => revoked.has(id),
     defaultRoles: ['*'],
     auth: ({ token = '' }) => {
       const [user = '', endMs] = token.split(' ');
@@ -88,7 +92,8 @@ function startNode(cluster: VirtualCluster): Promise<void> {
 export async function startSite(kind: keyof typeof TOKENS = 'opaque', options: ConnectOptions = {}) {
   const cluster = new VirtualCluster({}, { handMadeGroups: ['other'] });
   onTestFinished(() => cluster.close());
-  await startNode(cluster);
+  const revoked = new Set<string>();
+  await startNode(cluster, revoked);
   await cluster.leader();
   const issue = (user: string) => TOKENS[kind](user, cluster.clock.now() + TOKEN_LIFE_MS);
   const login = { calls: 0, respond: (): string | undefined | Promise<string> => issue('ada') };
@@ -112,6 +117,7 @@ export async function startSite(kind: keyof typeof TOKENS = 'opaque', options: C
     link,
     login,
     resets,
+    revoked,
     issue,
     connectAs,
     /** Does not notify the client. */
@@ -120,7 +126,7 @@ export async function startSite(kind: keyof typeof TOKENS = 'opaque', options: C
     recreate: async () => {
       await cluster.stopNode('a');
       cluster.loseDisk('a');
-      await startNode(cluster);
+      await startNode(cluster, revoked);
       await cluster.leader();
     },
   };

@@ -86,3 +86,42 @@ it('a queue worker continues after the server of its tokens was down', async () 
   await cluster.during(page.drain());
   expect(await working).toBeUndefined();
 });
+
+it.each([
+  ['all addresses refuse the token before the client is logged out', undefined],
+  ['the client is logged out while it still dials one address', 'ws://two'],
+])('a subscription of a revoked user ends with the error of the logout if %s', async (_, slowAddress) => {
+  const { cluster, link, notes, page, revoked } = await startSite();
+  const events = notes.onAdded();
+  await cluster.during(events.ready);
+  const logout = new Promise((resolve) => page.on('reset', ({ error }) => resolve(error)));
+  link.slowAddress = slowAddress;
+  revoked.add('ada');
+  const error = await cluster.during(catchError(events[Symbol.asyncIterator]().next()));
+  expect(error?.message).toMatch(/^Unauthenticated: "ada" or its token is revoked/);
+  expect(error).toBe(await cluster.during(logout));
+});
+
+it('subscriptions, live queries and workers outlast two refused tokens', async () => {
+  const { cluster, issue, link, login, notes, page, resets } = await startSite('opaque', {
+    logger: { ...noopLogger },
+  });
+  const received: string[] = [];
+  await cluster.during(notes.onAdded(() => received.push('event')));
+  const statuses = new Set<string>();
+  notes.live.mine().subscribe(({ status }) => statuses.add(status));
+  await cluster.until('the query is live', () => statuses.has('live'));
+  login.calls = 0;
+  login.respond = () => (login.calls <= 2 ? 'Unauthorized' : issue('ada'));
+  link.cut();
+  await cluster.until('the page is offline', () => page.status === 'reconnecting');
+  const queue = new Queue<string>(page, 'queues', 'mail');
+  const working = catchError(queue.consume(({ item }) => void received.push(item)));
+  await cluster.until('the page is back', () => page.status === 'connected');
+  await cluster.during(Promise.all([notes.add('piano'), queue.enqueue('job')]));
+  // A worker waits in real time.
+  await expect.poll(() => cluster.pass(100).then(() => received.toSorted())).toEqual(['event', 'job']);
+  expect([resets, [...statuses]]).toEqual([[], ['live', 'stale']]);
+  await cluster.during(page.drain());
+  expect(await working).toBeUndefined();
+});

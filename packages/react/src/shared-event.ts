@@ -84,8 +84,7 @@ class SharedEvent {
       const error = DecoraftError.from(thrown);
       this.#hasFailed = true;
       this.#setError(error);
-      const isTemporary = ['try later', 'may have happened'].includes(error.nextStep) || isExpiry(error);
-      if (this.#isStopped || !isTemporary) return this.#forget();
+      if (this.#isStopped || !isTemporary(error)) return this.#forget();
       this.#timer = setTimeout(() => this.#start(), this.#retryMs);
       this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
     });
@@ -119,6 +118,12 @@ class SharedEvent {
     clearTimeout(this.#timer);
     this.#unsubscribe?.().catch(() => undefined);
   }
+}
+
+function isTemporary(error: DecoraftError): boolean {
+  // After a refused token, the client tries the next one by itself.
+  if (isExpiry(error) || Object(error.data).isTokenRefused) return true;
+  return ['try later', 'may have happened'].includes(error.nextStep);
 }
 
 /** Whether the session has ended, by its timeout or by a reset of the connection. */

@@ -170,6 +170,20 @@ export const CLIENTS: readonly Mutation[] = [
     replace: 'MIN_DELAY_MS',
   },
   {
+    name: 'the first refused token ends a subscription',
+    test: 'test/resets/tokens.test.ts',
+    file: 'packages/decoraft/src/client/events/event-dispatcher.ts',
+    find: ' && !isTokenRefused(error)',
+    replace: '',
+  },
+  {
+    name: 'a logout ends a subscription with SessionExpired',
+    test: 'test/resets/tokens.test.ts',
+    file: 'packages/decoraft/src/client/events/event-dispatcher.ts',
+    find: 'options.ended.reason ?? error',
+    replace: 'error',
+  },
+  {
     name: 'one foreign node resets a client',
     test: 'test/resets/clusters.test.ts',
     file: 'packages/decoraft/src/client/epoch.ts',

@@ -18,6 +18,12 @@ export function getResetReason(thrown: unknown): string | undefined {
   return thrown instanceof DecoraftError ? Object(thrown.data).reset : undefined;
 }
 
+/** Whether the client has no token that the nodes accept, and keeps calling its token function. */
+export function isTokenMissing(thrown: unknown): boolean {
+  if (getResetReason(thrown) === 'loggedOut') return true;
+  return thrown instanceof DecoraftError && Object(thrown.data).isTokenRefused === true;
+}
+
 /**
  * Unwraps an error thrown by the machine from `CommandRejected`, and restores its code. Returns other errors
  * unchanged.

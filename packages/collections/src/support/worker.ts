@@ -1,5 +1,13 @@
 import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
-import { describeFailedCall, getResetReason, hasCode, MAX_TIMER_MS, warn, type Pin } from './calls.js';
+import {
+  describeFailedCall,
+  getResetReason,
+  hasCode,
+  isTokenMissing,
+  MAX_TIMER_MS,
+  warn,
+  type Pin,
+} from './calls.js';
 import { isRetryableOrUnknown, retryUntilAnswered } from './waiting.js';
 
 /** Twelve hours, the longest visibility timeout of Amazon SQS. */
@@ -86,7 +94,7 @@ export class WorkerCalls {
       if (isExpired) return true;
       if (['closed', 'draining'].includes(this.#cluster.status)) return false;
       // A worker is logged out while the server that issues its tokens is down.
-      if (!isTemporary(thrown) && getResetReason(thrown) !== 'loggedOut') return false;
+      if (!isTemporary(thrown) && !isTokenMissing(thrown)) return false;
       this.#report(describeFailedCall(thrown));
       return true;
     };

@@ -13,6 +13,7 @@ import {
 } from '../base/index.js';
 import type { Cluster } from './cluster.js';
 import type { MachineCall } from './connection/group-call.js';
+import { isTokenRefused } from './connection/login.js';
 import { isSignal } from './connection/options.js';
 import type { ClientSubscription, QueuedEvent } from './events/subscription.js';
 
@@ -198,7 +199,7 @@ export class Consumer<Event> {
 function isTemporary(thrown: unknown): boolean {
   if (!(thrown instanceof DecoraftError)) return false;
   // The server that issues the tokens may be down for a while.
-  if (getDetail(thrown, 'reset') === 'loggedOut') return true;
+  if (getDetail(thrown, 'reset') === 'loggedOut' || isTokenRefused(thrown)) return true;
   return hasCode(thrown, 'SessionExpired', 'Indeterminate') || thrown.nextStep === 'try later';
 }
 

@@ -12,6 +12,8 @@ import {
   DecoraftError,
   type Deferred,
   EventEmitter,
+  getDetail,
+  getErrorMessageWithoutCode,
   hasCode,
   sleep,
   withTimeout,
@@ -84,7 +86,7 @@ export class Login extends EventEmitter<LoginEvents> {
     const wasInDoubt = this.#isInDoubt;
     const getNextToken = (): Promise<string> => this.#fetchForRenewal();
     const channel = await openChannel(address, { ...options, token, getNextToken }).catch((thrown: unknown) =>
-      this.#handleFailedDial(DecoraftError.from(thrown), token, wasInDoubt),
+      this.#handleFailedDial(toDialError(thrown), token, wasInDoubt),
     );
     try {
       if (wasInDoubt && this.#isInDoubt) await this.#fetch();
@@ -274,6 +276,21 @@ export class Login extends EventEmitter<LoginEvents> {
     }
     this.#channels.clear();
   }
+}
+
+/**
+ * Whether a node has refused a token, and the login will try the next one. Work without a deadline must wait until
+ * the client is connected or logged out. Otherwise its fate would depend on which of the dials ends first.
+ */
+export function isTokenRefused(thrown: unknown): boolean {
+  return getDetail(thrown, 'isTokenRefused') === true;
+}
+
+function toDialError(thrown: unknown): DecoraftError {
+  const error = DecoraftError.from(thrown);
+  if (error.code !== 'Unauthenticated') return error;
+  const data = { isTokenRefused: true };
+  return new DecoraftError(error.code, getErrorMessageWithoutCode(error), { cause: error, data });
 }
 
 /**

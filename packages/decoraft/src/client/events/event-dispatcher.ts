@@ -38,6 +38,7 @@ import {
   type MachineCall,
   type KeyRouter,
 } from '../connection/group-call.js';
+import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
 import type { ClientSubscription, SubscriptionFeed } from './subscription.js';
@@ -131,7 +132,8 @@ export class EventReader {
       } catch (thrown) {
         const error = DecoraftError.from(thrown);
         if (error.code === 'SessionExpired') return this.#options.onExpired(session, error);
-        if (isOutOfService(error) || error.nextStep === 'sign in') throw error;
+        const hasLostAccess = error.nextStep === 'sign in' && !isTokenRefused(error);
+        if (isOutOfService(error) || hasLostAccess) throw error;
         if (!stream.signal.aborted) await this.#pause(failures++, thrown);
       }
     }
@@ -256,7 +258,8 @@ export class EventDispatcher implements SubscriptionFeed {
       options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
     commands.onExpired(({ error }) => {
       this.#heartbeats.sessionEnded(error);
-      this.#endAll(error);
+      // At a reset, a subscription ends with the same error as a registration that is still pending.
+      this.#endAll(options.ended.reason ?? error);
     });
   }
 

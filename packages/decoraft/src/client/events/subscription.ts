@@ -261,7 +261,8 @@ export class ClientSubscription implements Subscription<unknown> {
 
   /** Like {@link close}, for a consumer. Never rejects, and may wait until its session ends. */
   async leave(): Promise<void> {
-    const hasExpired = this.#end?.error?.code === 'SessionExpired';
+    const error = this.#end?.error;
+    const hasExpired = error?.code === 'SessionExpired' || getDetail(error, 'reset') !== undefined;
     this.end();
     if (this.#id !== undefined && !hasExpired) await this.#unsubscribe(this.#id);
   }

@@ -35,6 +35,7 @@ import {
   type MachineCall,
   type KeyRouter,
 } from '../connection/group-call.js';
+import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions } from '../connection/options.js';
 import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
@@ -145,7 +146,11 @@ export class LiveStream {
       if (route) nodes.noteError(route.address, getErrorMessage(failure));
       if (route && isOutOfService(failure))
         nodes.noteOutOfService(route.address, DecoraftError.from(failure));
-      const isTemporary = isTransient(failure) || isOutOfService(failure) || isServiceMissing(failure);
+      const isTemporary =
+        isTransient(failure) ||
+        isOutOfService(failure) ||
+        isServiceMissing(failure) ||
+        isTokenRefused(failure);
       for (const watch of Array.from(this.#unsent)) {
         watch.args.allowAdaptations();
         if (isTemporary) watch.store.markStale();
