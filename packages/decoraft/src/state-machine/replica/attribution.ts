@@ -21,7 +21,9 @@ import {
   withAttribution,
 } from '../../base/index.js';
 import type { RequestedTimer, StateMachine } from '../api/machine.js';
-import type { CommandPosition } from './calls/running-command.js';
+import type { CommandPosition } from './calls/position.js';
+
+type Caller = Pick<CommandPosition, 'cause' | 'principal' | 'semantics'>;
 
 /** The relation of an entity to its users. A single machine is always shared. */
 export interface Belonging {
@@ -50,7 +52,7 @@ export function findDeclaredOwner(
 }
 
 /** Returns the user who owns the arguments of a command, if any does. */
-export function findCallOwner({ cause, principal, semantics }: CommandPosition): string | undefined {
+export function findCallOwner({ cause, principal, semantics }: Caller): string | undefined {
   if (!principal || !semantics.commands.hasAttribution) return undefined;
   if (cause === 'message' || cause === 'timer') return principal.owner;
   return isReserved(principal.id) ? undefined : principal.id;
@@ -58,7 +60,7 @@ export function findCallOwner({ cause, principal, semantics }: CommandPosition):
 
 /** Returns the principal of a new timer or message. */
 export function attribute(
-  position: CommandPosition,
+  position: Caller,
   requester: Requester,
   { continuesCall, to }: Pick<RequestedTimer, 'continuesCall' | 'to'>,
 ): LoggedPrincipal | undefined {

@@ -24,7 +24,7 @@ import {
   type UserRoom,
 } from '../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
-import type { CommandPosition } from './calls/running-command.js';
+import type { Claimant } from './calls/obstacles.js';
 import {
   DEBT_HOLDINGS,
   type DebtHolding,
@@ -50,9 +50,6 @@ import type { Semantics } from '../semantics/versions.js';
 const MAX_SCANNED_USERS = 10_000;
 
 const DECLARE_ADDITIONS = 'if this message deletes data, let its receiver list its commandsThatAddData';
-
-/** The parts of a command that decide about its limits. */
-type Claimant = Pick<CommandPosition, 'cause' | 'cleanup' | 'principal'>;
 
 /**
  * The kinds of work that a user causes for later. `calls` are its timers and messages. `releases` are the runs of

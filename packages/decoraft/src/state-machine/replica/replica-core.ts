@@ -34,7 +34,8 @@ import { CallChecker } from './calls/call-checker.js';
 import { CallDigest } from './calls/call-digest.js';
 import { LiveResults, type WatchedResult } from './calls/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
-import { type CommandListeners, CommandRunner } from './calls/run-command.js';
+import { copyMachine } from './machines/registration.js';
+import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
 import { QueryRunner } from './calls/run-query.js';
 import { UserCalls } from './calls/user-calls.js';
 import {
@@ -186,8 +187,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       views,
       tables,
       project: options.project,
-      connect: (version) => this.commands.connect({ ...version, onBug: options.onBug }),
-      bindEvents: (version) => this.commands.bindEvents(version),
+      connect: (version) => bindEvents(copyMachine(version, { onBug: options.onBug })),
+      bindEvents,
       host: (machine) => this.#host(machine),
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);

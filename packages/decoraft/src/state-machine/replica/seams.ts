@@ -13,7 +13,7 @@ import type {
   SessionId,
   SubscribeProposal,
 } from '../../protocol/index.js';
-import type { CommandExecution, CommandRun } from './calls/running-command.js';
+import type { RunningCommand, Trace } from './calls/running-command.js';
 import type { Backlog, Message } from './messages/delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
@@ -25,7 +25,8 @@ import type { Section } from './snapshot/sections.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
 import type { DebtHolding } from './debts.js';
 import type { Holding } from './shortage.js';
-import type { TransactionCheck } from '../state/undo-log.js';
+import type { AccessObserver } from '../state/object-graph.js';
+import type { UndoLog } from '../state/undo-log.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
@@ -46,7 +47,7 @@ export interface Feature {
    */
   readonly pausedMachines?: ReadonlySet<MachineId>;
   /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
-  readonly openMeter?: (method: string, argumentBytes: number, run: CommandRun) => CommandMeter | undefined;
+  readonly openMeter?: (transaction: BegunTransaction) => CommandMeter | undefined;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
@@ -202,16 +203,30 @@ export interface Holder {
   listUsers(): Iterable<string>;
 }
 
+/** The members of a `Transaction` that has begun. */
+export type BegunTransaction = Pick<RunningCommand, 'invocation' | 'machine' | 'obstacles' | 'position'>;
+
 /** Charges the data that one command adds. */
-export interface CommandMeter extends TransactionCheck {
-  /** Called after the command has succeeded, before its rows are stored. */
-  commit(): void;
+export interface CommandMeter {
+  readonly observer: AccessObserver | undefined;
+  /** Whether the command must run without an undo log. */
+  readonly needsCheckpoint: boolean;
+  /** Called before a run without an undo log. */
+  beforeCheckpoint(): void;
+  /** Called after the method, with its undo log if it has one. Throws to roll the command back. */
+  verify(command: RunningCommand, log?: UndoLog): void;
+  commit(command: RunningCommand): void;
+}
+
+export interface VerifiedTransaction extends BegunTransaction {
+  /** Runs the method on a copy of the instance, without an undo log. Its output has no effect. */
+  runOnCopy(copy: RegisteredMachine, trace?: Trace): RunningCommand;
 }
 
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
-  /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
-  run(name: string, run: CommandRun, perform: (run: CommandRun) => CommandExecution): CommandExecution;
+  /** Calls `perform` once, which runs the method on its instance. Throws what that throws. */
+  run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void;
 }
 
 /** Looks for mistakes in queries, on this node only. */

@@ -46,17 +46,6 @@ export const ABORTED = new Error('the undo log cannot record this command, which
 /** The errors of native functions that received a proxy. */
 const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
 
-/** Decides whether the changes of a command may stay. */
-export interface TransactionCheck {
-  readonly observer: AccessObserver | undefined;
-  /** Whether the command must run without an undo log. */
-  readonly needsCheckpoint: boolean;
-  /** Called before a run without an undo log. */
-  beforeCheckpoint(): void;
-  /** Called after the command, with its undo log if it has one. Throws to roll the command back. */
-  verify(log?: UndoLog): void;
-}
-
 export class UndoLog implements Owner {
   /** Whether something could not be recorded. Then the command must run again. */
   isAborted = false;

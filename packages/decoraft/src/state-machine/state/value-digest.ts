@@ -1,6 +1,6 @@
 /**
  * Adds the values that a call has stored to a digest. Equal runs must give equal digests on all replicas, although
- * their caches and derived fields differ. There are three ways, from which `calls/transaction.ts` chooses:
+ * their caches and derived fields differ. There are three ways, from which `calls/protect-fields.ts` chooses:
  *
  * - {@link digestWrites} takes the writes that an undo log has seen. This is the usual way.
  * - {@link digestFields} takes the whole state, after code that has processed the whole state anyway.

@@ -3,24 +3,20 @@ import {
   compareText,
   DecoraftError,
   getErrorMessageWithoutCode,
+  hasCode,
   ignoreFault,
   isSecret,
   maskEncodedSecrets,
   rethrowFault,
 } from '../../../base/index.js';
-import type { TimerId } from '../../../protocol/index.js';
+import { isSystemMachine } from '../../../protocol/index.js';
 import { event, isEvent } from '../../api/event.js';
-import {
-  type RequestedTimer,
-  setKey,
-  StateMachine,
-  type TimerScheduler,
-  type ValueCodec,
-} from '../../api/machine.js';
-import type { CommandExecution, CommandRun } from '../../replica/calls/running-command.js';
-import { memoizeOutcome } from '../../replica/calls/transaction.js';
+import { setKey, StateMachine, type ValueCodec } from '../../api/machine.js';
+import { bindEvents } from '../../replica/calls/run-command.js';
+import type { RunningCommand, Trace } from '../../replica/calls/running-command.js';
+import { memoizeOutcome } from '../../replica/calls/protect-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { CommandVerifier } from '../../replica/seams.js';
+import type { CommandVerifier, VerifiedTransaction } from '../../replica/seams.js';
 import { describeSegment, type PathSegment } from '../../state/format.js';
 import { adoptState, isState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
@@ -29,90 +25,49 @@ import { encodeForComparison, StateComparisonSampler } from './comparison-sample
 import { noteInterruption } from '../../state/interruptions.js';
 import { findRealm, instantiate, runPure } from '../../realm/realm.js';
 
-/** A request of a command to its timers, as data. */
-type TimerRequest =
-  | { readonly schedule: string; readonly delayMs: number; readonly args: unknown }
-  | { readonly cancel: TimerId };
-
-/** A timer request and its result. */
-interface RecordedRequest {
-  readonly request: TimerRequest;
-  readonly answer: () => TimerId | boolean;
-}
-
-/**
- * Records the timer requests of a command, so that the command can run again without repeating their effects.
- */
-class RecordedTimers implements TimerScheduler {
-  readonly #timers: TimerScheduler;
-  readonly #codec: ValueCodec;
-  readonly #recorded: RecordedRequest[] = [];
-
-  constructor(timers: TimerScheduler, codec: ValueCodec) {
-    this.#timers = timers;
-    this.#codec = codec;
-  }
-
-  schedule(nowMs: number, timer: RequestedTimer): TimerId {
-    const { args, delayMs, method, to } = timer;
-    const request = { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to };
-    return this.#record(request, () => this.#timers.schedule(nowMs, timer)) as TimerId;
-  }
-
-  cancel(id: TimerId): boolean {
-    return this.#record({ cancel: id }, () => this.#timers.cancel(id)) as boolean;
-  }
-
-  #record(request: TimerRequest, execute: () => TimerId | boolean): TimerId | boolean {
-    const answer = memoizeOutcome(execute);
-    this.#recorded.push({ request, answer });
-    return answer();
-  }
-
-  clear(): void {
-    this.#recorded.length = 0;
-  }
-
-  get requests(): readonly TimerRequest[] {
-    return this.#recorded.map(({ request }) => request);
-  }
-
-  /** Returns timers that replay the recorded results in order and have no effect. */
-  replay(): ReplayedTimers {
-    return new ReplayedTimers(this.#recorded, this.#codec);
-  }
-}
-
-class ReplayedTimers implements TimerScheduler {
-  readonly requests: TimerRequest[] = [];
-  readonly #recorded: readonly RecordedRequest[];
+/** One run of a command, with copies of its output. */
+class ObservedRun implements Trace {
+  events: unknown[] = [];
+  requests: unknown[] = [];
+  command: RunningCommand | undefined;
+  readonly failure: { readonly thrown: unknown } | undefined;
+  /** The result or error, as the caller would receive it. */
+  readonly reply: unknown;
   readonly #codec: ValueCodec;
 
-  constructor(recorded: readonly RecordedRequest[], codec: ValueCodec) {
-    this.#recorded = recorded;
+  constructor(codec: ValueCodec, run: (trace: Trace) => void) {
     this.#codec = codec;
+    try {
+      run(this);
+    } catch (thrown) {
+      this.failure = { thrown };
+    }
+    this.reply = this.#readReply();
   }
 
-  schedule(_nowMs: number, { args, delayMs, method, to }: RequestedTimer): TimerId {
-    return this.#replayResult(
-      { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to },
-      0 as TimerId,
-    );
+  begin(command: RunningCommand): void {
+    this.command = command;
+    this.events = [];
+    this.requests = [];
   }
 
-  cancel(id: TimerId): boolean {
-    return this.#replayResult({ cancel: id }, false);
+  noteEvent(event: object): void {
+    this.events.push(copyValue(this.#codec, event));
   }
 
-  /**
-   * Replays the recorded result. A request of the same kind with other values also gets that result, so that
-   * one difference does not cause others.
-   */
-  #replayResult<Answer extends TimerId | boolean>(request: TimerRequest, fallback: Answer): Answer {
-    const recorded = this.#recorded[this.requests.length];
-    this.requests.push(request);
-    if (!recorded || 'cancel' in recorded.request !== 'cancel' in request) return fallback;
-    return recorded.answer() as Answer;
+  noteRequest(request: object): void {
+    this.requests.push(copyValue(this.#codec, request));
+  }
+
+  #readReply(): unknown {
+    try {
+      if (this.failure) throw this.failure.thrown;
+      return this.#codec.decode(this.command!.result);
+    } catch (thrown) {
+      const error = DecoraftError.from(thrown);
+      const data = copyValue(this.#codec, error.data);
+      return { threw: error.code, message: getErrorMessageWithoutCode(error), data };
+    }
   }
 }
 
@@ -277,9 +232,6 @@ function hasNoParameters(text: string): boolean {
   return parameters === '' || parameters.startsWith('...');
 }
 
-/** Runs a command; may be called repeatedly. Throws what the command throws. */
-type ExecuteCommand = (run: CommandRun) => CommandExecution;
-
 /**
  * A nondeterministic command: it behaved differently when it ran a second time from an equal state, with the
  * same arguments and context. Replicas that run it will diverge.
@@ -320,106 +272,58 @@ const CLOCK_OFFSET_MS = 3_600_000;
 export class DoubleExecutionVerifier implements CommandVerifier {
   readonly #codec: ValueCodec;
   readonly #onDiffered: (differed: NondeterministicCommand) => void;
-  readonly #bind: (machine: RegisteredMachine) => void;
   readonly #states = new StateComparisonSampler();
   readonly #copies = new WeakMap<object, { readonly copy: ShadowMachine | undefined }>();
   /** Differences that were already reported: they would occur again. */
   readonly #reported = new Set<string>();
 
-  /** @param bind Connects the events of the copy. */
-  constructor(
-    codec: ValueCodec,
-    onDiffered: (differed: NondeterministicCommand) => void,
-    bind: (machine: RegisteredMachine) => void,
-  ) {
+  constructor(codec: ValueCodec, onDiffered: (differed: NondeterministicCommand) => void) {
     this.#codec = codec;
     this.#onDiffered = onDiffered;
-    this.#bind = bind;
   }
 
-  /** Returns or throws what `perform` does. */
-  run(command: string, run: CommandRun, perform: ExecuteCommand): CommandExecution {
-    const { machine, position } = run;
-    const before = this.#states.maybeEncode(machine, command);
-    if (!before) return perform(run);
-    const ordinals = { ...position.ordinals };
-    const timers = new RecordedTimers(run.timers, this.#codec);
-    const first = this.#observe({ ...run, timers, onRestarted: () => timers.clear() }, perform);
+  run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void {
+    const { invocation, machine, position } = transaction;
+    const command = invocation.method.name;
+    // Only the user's code needs the check, which copies the state.
+    const before = isSystemMachine(machine.id) ? undefined : this.#states.maybeEncode(machine, command);
+    if (!before) return perform();
+    const first = new ObservedRun(this.#codec, perform);
     ignoreFault(() => {
-      const after = encodeForComparison(machine);
-      const second = after && this.#restoreCopy(machine, before);
-      // Only the first machine is rolled back, not its copy.
-      const isRolledBack = first.hasThrown && machine.isTransactional;
-      if (second && isRolledBack && !areEqualBytes(after, before)) {
-        const difference = stateDifference(machine, second);
-        this.#report({
-          machine: machine.name,
-          command,
-          index: position.index,
-          what: 'rollback',
-          ...difference,
-        });
-      } else if (second && !first.isRefused) {
-        const replay = timers.replay();
-        const tables = run.tables?.reopen();
-        const secondRun = withClockOffset(() =>
-          this.#observe(
-            { machine: second, timers: replay, tables, position: { ...position, ordinals } },
-            perform,
-          ),
-        );
-        if (machine.isTransactional) memoizeOutcome(() => adoptState(second, command));
-        const differed =
-          createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
-          createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
-          createDifference('timers', findFirstDifference(timers.requests, replay.requests)) ??
-          createDifference('state', findFirstDifference(run.tables?.writes, tables?.writes)) ??
-          createDifference(
-            'state',
-            isRolledBack || areEqualBytes(after, encodeForComparison(second))
-              ? undefined
-              : stateDifference(machine, second),
-          );
-        if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
-      }
+      const differed = this.#compare(transaction, first, before);
+      if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
     }, noteInterruption);
-    return first.outcome();
+    if (first.failure) throw first.failure.thrown;
   }
 
-  #observe(run: CommandRun, perform: ExecuteCommand) {
-    const notified: unknown[] = [];
-    let hasThrown = true;
-    const outcome = memoizeOutcome(() => {
-      const execution = perform({
-        ...run,
-        onNotified: (topic, parameters, value) =>
-          notified.push(copyValue(this.#codec, { event: topic, parameters, value })),
-        onRestarted: () => {
-          notified.length = 0;
-          run.onRestarted?.();
-        },
-      });
-      hasThrown = false;
-      return execution;
-    });
-    const reply = this.#getReply(outcome);
-    // Only a transaction checks what a command stores. The method's own errors have another code.
-    const isRefused = hasThrown && Object(reply).threw === 'InvalidArgument';
-    return { outcome, hasThrown, isRefused, notified, reply };
-  }
+  /** Runs the command again. Its first run has not committed, so the copy finds the same rows and timers. */
+  #compare(transaction: VerifiedTransaction, first: ObservedRun, before: Uint8Array) {
+    const { invocation, machine, obstacles } = transaction;
+    const after = encodeForComparison(machine);
+    const copy = after && this.#restoreCopy(machine, before);
+    if (!copy) return undefined;
+    // Only the first machine is rolled back, not its copy.
+    const isRolledBack = first.failure !== undefined && machine.isTransactional;
+    if (isRolledBack && !areEqualBytes(after, before))
+      return createDifference('rollback', stateDifference(machine, copy));
+    // Nothing checks or charges the values that a copy stores. The method's own errors have another code.
+    if (obstacles.shortage || hasCode(first.failure?.thrown, 'InvalidArgument')) return undefined;
 
-  /** Returns the result or error as the caller would receive it. */
-  #getReply(outcome: () => CommandExecution): unknown {
-    try {
-      return this.#codec.decode(outcome().result);
-    } catch (thrown) {
-      const error = DecoraftError.from(thrown);
-      return {
-        threw: error.code,
-        message: getErrorMessageWithoutCode(error),
-        data: copyValue(this.#codec, error.data),
-      };
-    }
+    const second = withClockOffset(
+      () => new ObservedRun(this.#codec, (trace) => transaction.runOnCopy(copy, trace)),
+    );
+    if (machine.isTransactional) memoizeOutcome(() => adoptState(copy, invocation.method.name));
+    const hasSameFields = isRolledBack || areEqualBytes(after, encodeForComparison(copy));
+    return (
+      createDifference('result', findFirstDifference(first.reply, second.reply)) ??
+      createDifference('events', findFirstDifference(first.events, second.events)) ??
+      createDifference('timers', findFirstDifference(first.requests, second.requests)) ??
+      createDifference(
+        'state',
+        findFirstDifference(first.command?.tables?.writes, second.command?.tables?.writes),
+      ) ??
+      createDifference('state', hasSameFields ? undefined : stateDifference(machine, copy))
+    );
   }
 
   /** Returns the copy with the state of the first machine, or `undefined` if that is not possible. */
@@ -429,7 +333,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
       let known = this.#copies.get(instance);
       if (!known) {
         known = { copy: ShadowMachine.of(first) };
-        if (known.copy) this.#bind(known.copy.machine);
+        if (known.copy) bindEvents(known.copy.machine);
         this.#copies.set(instance, known);
       }
       return known.copy?.restore(first, state) ? known.copy.machine : undefined;

@@ -1,4 +1,3 @@
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
 import { DoubleExecutionVerifier, type NondeterministicCommand } from './determinism-check.js';
@@ -21,10 +20,8 @@ export interface DevelopmentOptions {
 /** Finds mistakes in users' commands and queries, as far as the options enable that. */
 export function createDevelopmentChecks(core: ReplicaCore<CoreOptions & DevelopmentOptions>): Feature {
   const { onNondeterminism, verifyQueries } = core.options;
-  const bindEvents = (copy: RegisteredMachine): void => core.commands.bindEvents(copy);
   return {
-    commandVerifier:
-      onNondeterminism && new DoubleExecutionVerifier(core.codec, onNondeterminism, bindEvents),
+    commandVerifier: onNondeterminism && new DoubleExecutionVerifier(core.codec, onNondeterminism),
     queryVerifier: verifyQueries ? new ReadOnlyQueryVerifier() : undefined,
   };
 }

@@ -1,7 +1,7 @@
 import { areEqualBytes, DecoraftError, rethrowFault, withoutLimits } from '../../../base/index.js';
 import type { Operation } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
-import { memoizeOutcome } from '../../replica/calls/transaction.js';
+import { memoizeOutcome } from '../../replica/calls/protect-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { QueryVerifier } from '../../replica/seams.js';
 import { isState, resetMachineState } from '../../state/machine-state.js';

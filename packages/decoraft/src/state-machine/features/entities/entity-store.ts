@@ -9,7 +9,7 @@
  *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
  * - `meter.ts`: the share of each user in an entity, for its quotas.
- * - `indexer.ts`: its entries in the indexes that the class declares.
+ * - `entity-change.ts`: an entity within a transaction.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
@@ -23,7 +23,6 @@ import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protoc
 import type { MachineRows } from '../../../rows/index.js';
 import { CallFailed, type UserCall, type UserCalls } from '../../replica/calls/user-calls.js';
 import { SUSPENDED } from '../../replica/entry-result.js';
-import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/pausable.js';
@@ -76,18 +75,8 @@ export interface EntityStoreOptions {
   readonly getVersion: () => number;
   /** Returns `hashBehaviour` of the code that the group has activated. */
   readonly getBehaviour: () => number;
-  /** Connects the events and timers of a new instance. */
-  readonly connect: (machine: RegisteredMachine, entity: Entity) => RunnableVersion;
   /** Called for the first such entity, and for each that is twice as large as the last. */
   readonly onLarge: ((entity: LargeEntity) => void) | undefined;
-}
-
-/** How a command has ended, if it has changed its entity. */
-export interface EntityChange {
-  /** The caller, if its end must call `sessionEnded()`. */
-  readonly session: SessionId | undefined;
-  readonly argumentBytes: number;
-  readonly isDestroyed: boolean;
 }
 
 /** The entities of one machine. */
@@ -109,7 +98,7 @@ export class EntityStore {
     this.#cache = new EntityCache(options.cacheBytes, options.memory, (entity) => this.#trySave(entity));
   }
 
-  get machine(): RunnableVersion {
+  get machine(): RegisteredMachine {
     return this.#options.machine.active;
   }
 
@@ -168,7 +157,7 @@ export class EntityStore {
    *
    * @throws DecoraftError `Internal` if its code throws, which marks an existing entity as failed.
    */
-  wake(entity: Entity): RunnableVersion {
+  wake(entity: Entity): RegisteredMachine {
     try {
       return this.#wakeLocally(entity);
     } catch (thrown) {
@@ -188,23 +177,23 @@ export class EntityStore {
   }
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
-  read(key: unknown): RunnableVersion {
+  read(key: unknown): RegisteredMachine {
     const machine = this.#wakeLocally(this.load(key));
     if (machine.derived.names.size > 0) this.#queried = machine.key;
     return machine;
   }
 
   /** See `InstanceKeys.copy`. */
-  copy(key: string, record = this.readRecord(key)): RunnableVersion {
+  copy(key: string, record = this.readRecord(key)): RegisteredMachine {
     return this.#wakeLocally(new Entity(this.#options.core, key, record));
   }
 
   /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
-  copyAwake(entity: Entity): RunnableVersion {
-    return this.#options.connect(entity.rehearseSleep(this.machine).copy, entity);
+  copyAwake(entity: Entity): RegisteredMachine {
+    return entity.rehearseSleep(this.machine).copy;
   }
 
-  #wakeLocally(entity: Entity): RunnableVersion {
+  #wakeLocally(entity: Entity): RegisteredMachine {
     entity.dropDiscarded();
     if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
     if (!entity.machine && entity.failure === undefined)
@@ -241,7 +230,7 @@ export class EntityStore {
    */
   verify(entity: Entity): void {
     const { copy, deletedFields, state } = entity.rehearseSleep(this.machine);
-    entity.machine = this.#options.connect(copy, entity);
+    entity.machine = copy;
     entity.footprint.grow(Infinity);
     // A copy, because a view would keep the encoder's whole buffer.
     entity.state = new Uint8Array(state);
@@ -255,8 +244,7 @@ export class EntityStore {
   }
 
   /** Makes the fields that a command has left part of the record. */
-  commit(entity: Entity, { argumentBytes, isDestroyed, session }: EntityChange): void {
-    if (isDestroyed) return this.#destroy(entity);
+  commit(entity: Entity): void {
     const { header } = entity;
     this.#digest(entity);
     const version = this.#options.getVersion();
@@ -269,9 +257,6 @@ export class EntityStore {
     header.failedBehaviour = 0;
     header.hadFault = false;
     header.changedAt = this.#options.getIndex();
-    if (session !== undefined && !header.sessions.includes(session))
-      header.sessions = [...header.sessions, session];
-    entity.footprint.addArguments(argumentBytes);
     this.#cache.recount(entity);
     this.#markChanged(entity);
   }
@@ -335,7 +320,7 @@ export class EntityStore {
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
-    this.#destroy(this.#cache.get(key) ?? new Entity(this.#options.core, key, this.#rows.get(key)));
+    this.destroy(this.#cache.get(key) ?? new Entity(this.#options.core, key, this.#rows.get(key)));
     if (!record) return;
     const { header } = decodeRecord(record);
     this.#rows.set(key, record);
@@ -509,9 +494,9 @@ export class EntityStore {
   }
 
   #instantiate(entity: Entity): void {
-    const { connect, getVersion, machine } = this.#options;
+    const { getVersion, machine } = this.#options;
     try {
-      entity.machine = connect(entity.instantiate(machine), entity);
+      entity.machine = entity.instantiate(machine);
       const isMigrated = entity.exists && entity.header.version !== getVersion();
       if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.active);
     } catch (thrown) {
@@ -578,7 +563,7 @@ export class EntityStore {
       return false;
     }
     entity.header.endedSessions = [];
-    this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
+    this.commit(entity);
     return true;
   }
 
@@ -607,7 +592,7 @@ export class EntityStore {
     this.#cache.add(entity);
   }
 
-  #destroy(entity: Entity): void {
+  destroy(entity: Entity): void {
     if (!entity.exists) return;
     this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
     this.#rows.delete(entity.key);

@@ -3,7 +3,6 @@ import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance, weighCall } from '../../replica/messages/delivery.js';
-import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
 import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { MigrationStep } from '../../replica/machines/row-migration.js';
@@ -21,9 +20,9 @@ import {
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
 import { findDeclaredOwner } from '../../replica/attribution.js';
+import { bindEvents } from '../../replica/calls/run-command.js';
 import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
-import { weighEntries } from '../../replica/indexes/stored-entries.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
@@ -40,7 +39,7 @@ export class Entity implements TimerStore {
    * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
    * record.
    */
-  machine: RunnableVersion | undefined;
+  machine: RegisteredMachine | undefined;
   /** The reason why this process could not wake it. Texts of errors are not replicated. */
   failure: string | undefined;
   /** False until the first successful command. */
@@ -123,13 +122,13 @@ export class Entity implements TimerStore {
     this.machine = undefined;
   }
 
-  /** Returns the size of the key, the state and the index entries of the awake entity. */
+  /** Returns the size of the key and the state of the awake entity. */
   measure(): number {
     const machine = this.machine!;
     const given = machine.instance.snapshot && decodeMachineState(machine, this.#encodeFields(machine).state);
     const parts = given?.kind === 'stream' ? given.chunks : [given ? given.state : getFields(machine)];
     this.#maxBytes = this.key.length + weighState(parts);
-    return this.#maxBytes + weighEntries(this.key, this.header.entries);
+    return this.#maxBytes;
   }
 
   /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
@@ -137,8 +136,7 @@ export class Entity implements TimerStore {
     const { derived, pending } = this.machine!;
     // The undo log does not count an object that moves into the state from another field.
     const isBounded = !this.hasHooks && derived.names.size + pending.names.size === 0;
-    const maxBytes = this.#maxBytes + weighEntries(this.key, this.header.entries);
-    return (!isBounded || maxBytes > bytes) && this.measure() > bytes;
+    return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
   }
 
   /**
@@ -193,7 +191,7 @@ export class Entity implements TimerStore {
     const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
-    const machine = copyMachine(active, { instance, key, pending, onGrowth: this.#grow });
+    const machine = copyMachine(active, { instance, key, pending, timerStore: this, onGrowth: this.#grow });
     this.#maxBytes = Infinity;
     setKey(instance, key);
     hideTables(instance, active.tables);
@@ -201,7 +199,7 @@ export class Entity implements TimerStore {
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
     // Also for a new entity, which must not differ from one that has slept.
     callRestoredHook(machine);
-    return machine;
+    return bindEvents(machine);
   }
 
   findShortage(uncommitted: number, cause: CommandCause): Shortage | undefined {

@@ -48,14 +48,13 @@ export class EntityStores implements Feature {
       getIndex: () => this.#core.visibleIndex,
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
-      connect: (runnable, entity) => commands.connect(runnable, entity),
       release: (key, session) => commands.release(machine.active, session, Number.MAX_SAFE_INTEGER, key),
       onLarge: options.onLargeEntity,
     });
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, this.#core, options.beforeChange);
+    return createEntityInstances(store, this.#core);
   }
 
   get timerCount(): number {

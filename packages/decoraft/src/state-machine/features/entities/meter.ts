@@ -6,7 +6,9 @@
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
 import { findCallOwner } from '../../replica/attribution.js';
-import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { CommandPosition } from '../../replica/calls/position.js';
+import type { Obstacles } from '../../replica/calls/obstacles.js';
+import { type Entries, weighEntries } from '../../replica/indexes/stored-entries.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import type { GroupLedger } from '../../replica/group-ledger.js';
 import { type Shortage, ShortageError, type Usage } from '../../replica/shortage.js';
@@ -136,9 +138,8 @@ interface Counted {
 /** The members of `Entity` that a command's meter uses. That class imports this file. */
 interface MeteredEntity {
   readonly key: string;
-  readonly header: Counted;
+  readonly header: Counted & { readonly entries: Entries };
   readonly exists: boolean;
-  machine: unknown;
   keepState(): void;
   measure(): number;
   isLargerThan(bytes: number): boolean;
@@ -171,6 +172,7 @@ interface MeteredOptions {
   readonly tables: OpenTables | undefined;
   readonly version: number;
   readonly position: CommandPosition;
+  readonly obstacles: Obstacles;
   readonly argumentBytes: number;
   /** Whether the command makes the end of one more session call `sessionEnded()`. */
   readonly addsSession: boolean;
@@ -181,7 +183,7 @@ export class MeteredCommand {
   readonly #options: MeteredOptions;
   readonly #user: string;
   /** Whether the fields from before the command are known, so that it can be refused afterwards. */
-  readonly #isExact: boolean;
+  readonly isExact: boolean;
   /** Set if the command must free space, because the ends of the user's sessions have added too much. */
   readonly #debt: Shortage | undefined;
   meter: Meter;
@@ -192,47 +194,47 @@ export class MeteredCommand {
     const rules = position.semantics.entityMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
-    this.#debt = options.addsSession ? quotas.findSessionDebt(position) : undefined;
-    this.#isExact =
+    this.#debt = options.addsSession ? quotas.findSessionDebt(options.obstacles.claimant) : undefined;
+    this.isExact =
       !entity.exists ||
       this.#debt !== undefined ||
       quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > rules.exactFraction;
     this.meter = addCaller(meter ?? createMeter(options, this.#user), position);
     if (!entity.exists) return;
-    if (this.#isExact) entity.keepState();
+    if (this.isExact) entity.keepState();
     // The writer pays neither for earlier commands nor for a migration.
-    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0))
-      this.#measure(NO_USER, options.tables?.bytes);
+    if (meter?.version !== version || (this.isExact && meter.writes.length > 0))
+      this.#measure(NO_USER, weighEntries(entity.key, entity.header.entries) + (options.tables?.bytes ?? 0));
   }
 
-  /** Updates {@link meter} after the command. @throws ShortageError The entity has its earlier fields then. */
-  verify(tableBytes = 0): void {
-    const { argumentBytes, entity, position, quotas } = this.#options;
+  /** Updates {@link meter} after the command. @throws ShortageError Only if it {@link isExact}. */
+  verify(entries: Entries, tableBytes = 0): void {
+    const { argumentBytes, entity, obstacles, position, quotas } = this.#options;
+    const rowBytes = weighEntries(entity.key, entries) + tableBytes;
     const { shares } = this.meter;
     const rules = position.semantics.entityMeters;
     this.meter = addWrite(this.meter, this.#user, argumentBytes, rules);
-    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - tableBytes;
+    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - rowBytes;
     if (
-      this.#isExact ||
+      this.isExact ||
       needsMeasurement(this.meter, position.time, rules) ||
       entity.isLargerThan(allowedBytes)
     )
-      this.#measure(this.#user, tableBytes);
-    if (!this.#isExact) return;
+      this.#measure(this.#user, rowBytes);
+    if (!this.isExact) return;
     const addedBytes = sumBytes(this.meter.shares) - sumBytes(shares);
     const shortage =
-      quotas.findShortage(position, 'storedBytes', addedBytes) ??
-      quotas.findShortage(position, 'entities', Number(!entity.exists)) ??
+      quotas.findShortage(obstacles.claimant, 'storedBytes', addedBytes) ??
+      quotas.findShortage(obstacles.claimant, 'entities', Number(!entity.exists)) ??
       (addedBytes < 0 ? undefined : this.#debt);
-    if (!shortage) return;
-    entity.machine = undefined;
-    throw new ShortageError(shortage);
+    if (shortage) throw new ShortageError(shortage);
   }
 
-  #measure(payer: string, tableBytes = 0): void {
+  /** @param rowBytes The size of the tables and index entries. */
+  #measure(payer: string, rowBytes: number): void {
     const { entity, position, version } = this.#options;
     // A user near its quota must gain the space that the next command frees, whatever its caller.
-    const timeMs = this.#isExact ? 0 : position.time;
-    this.meter = addMeasurement(this.meter, { bytes: entity.measure() + tableBytes, payer, timeMs, version });
+    const timeMs = this.isExact ? 0 : position.time;
+    this.meter = addMeasurement(this.meter, { bytes: entity.measure() + rowBytes, payer, timeMs, version });
   }
 }

@@ -2,9 +2,10 @@
 import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../../base/index.js';
 import { type EntityAddress, type MachineId, type MessageError, readMany } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import { callHook, type CommandMethod } from '../../replica/calls/operation.js';
+import { callHook } from '../../replica/calls/operation.js';
+import type { CommandMethod } from '../../replica/calls/running-command.js';
 import { toErrorOutcome } from '../../replica/entry-result.js';
-import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { PausableWork } from '../../replica/pausable.js';
 import type { Feature } from '../../replica/seams.js';
 import type { Section, SectionData } from '../../replica/snapshot/sections.js';
@@ -99,8 +100,12 @@ export class Cleanups implements Feature {
   }
 }
 
-function runHook(replica: ErasableReplica, machine: RunnableVersion, key: string): MessageError | undefined {
-  const { codec, commands, dispatcher, machines } = replica;
+function runHook(
+  replica: ErasableReplica,
+  machine: RegisteredMachine,
+  key: string,
+): MessageError | undefined {
+  const { codec, commands, dispatcher } = replica;
   const name = 'beforeErasure';
   const method: CommandMethod = {
     machine,
@@ -114,7 +119,7 @@ function runHook(replica: ErasableReplica, machine: RunnableVersion, key: string
   };
   const position = commands.nextPosition(undefined, ERASURE, 'erasure');
   try {
-    machines.getInstances(machine.id).change(key, commands.execute, method, NO_BYTES, position);
+    commands.execute({ method, key, args: NO_BYTES }, commands.createTransaction(position));
     return undefined;
   } catch (thrown) {
     return toErrorOutcome(codec, thrown);

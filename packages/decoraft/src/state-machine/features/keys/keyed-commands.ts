@@ -11,7 +11,7 @@ import {
   readKeyedCall,
   type SessionId,
 } from '../../../protocol/index.js';
-import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { CommandPosition } from '../../replica/calls/position.js';
 import { SUSPENDED, toErrorOutcome } from '../../replica/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -99,7 +99,9 @@ export class KeyedCommands implements Feature {
       change(instance as IdempotencyKeys);
       return NO_BYTES;
     };
-    this.#core.commands.execute({ machine, name, where, observer: undefined, run }, NO_BYTES, position);
+    const { commands } = this.#core;
+    const method = { machine, name, where, observer: undefined, run };
+    commands.execute({ method, key: undefined, args: NO_BYTES }, commands.createTransaction(position));
   }
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */

@@ -29,7 +29,8 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/calls/decode-call.js';
-import { type CommandMethod, toRejection } from '../../replica/calls/operation.js';
+import type { CommandMethod } from '../../replica/calls/running-command.js';
+import { toRejection } from '../../replica/calls/operation.js';
 import { toErrorOutcome } from '../../replica/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -151,7 +152,7 @@ export class OperatorCalls implements Feature {
     let outcome: Outcome;
     try {
       const [path, seen, value] = this.#readArguments(call) as EditArguments;
-      const { instances, key, machine, openSlot, where } = this.#findTarget(path);
+      const { key, machine, openSlot, where } = this.#findTarget(path);
       const run = (self: RegisteredMachine): Uint8Array => {
         const slot = openSlot(self);
         if (slot.json !== seen) throw createConflictError(where, slot.json);
@@ -166,7 +167,7 @@ export class OperatorCalls implements Feature {
         observer: undefined,
         run,
       };
-      const { result } = instances.change(key, commands.execute, method, call.args, position);
+      const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
       outcome = { kind: 'value', value: result };
       this.#report(`edited ${where}`, { machine: machine.id, key }, principal);
     } catch (thrown) {

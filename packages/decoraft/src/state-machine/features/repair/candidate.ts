@@ -23,8 +23,8 @@ import {
   type RepairProposal,
 } from '../../../protocol/index.js';
 import { decodeCall } from '../../replica/calls/decode-call.js';
-import type { Change } from '../../replica/calls/run-command.js';
-import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/calls/running-command.js';
+import type { CommandPosition } from '../../replica/calls/position.js';
 import { getDefinition } from '../../replica/machines/definition.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Address, NewMessage } from '../../replica/messages/delivery.js';
@@ -130,7 +130,7 @@ export class Candidate {
   /**
    * The last change, until it has been repeated. That cannot happen within the call that makes the change.
    */
-  #change: Change | undefined;
+  #change: RunningCommand | undefined;
   #sinceMs = 0;
 
   /** @param replica See {@link Shadow}. */
@@ -174,13 +174,19 @@ export class Candidate {
   }
 
   /** See `CommandListener`. */
-  afterCommand(actual: EntityReplica, call: Call, position: CommandPosition, outcome: Outcome): void {
+  afterCommand(
+    actual: EntityReplica,
+    call: Call,
+    position: CommandPosition,
+    outcome: Outcome,
+    hadObstacle = false,
+  ): void {
     const command = this.machines.has(call.machine) ? findCall(actual, call) : undefined;
     if (!command) return;
     const key = actual.entities.stores.has(call.machine) ? (command.args[0] as string) : undefined;
     const tracked = this.#find({ machine: call.machine, key });
     if (tracked?.part !== actual || !holds(actual, tracked)) return;
-    const sent = this.#change?.position === position ? this.#takeChange(tracked).messages : [];
+    const sent = this.#change?.position === position ? this.#takeChange(tracked).timers.messages : [];
     if (!this.#options.releases) {
       tracked.keepsTimers ||= position.cause === 'timer';
       return;
@@ -189,7 +195,7 @@ export class Candidate {
     const args =
       position.cause === 'timer' ? this.#takeTimer(actual, tracked) : actual.codec.encode(command.args);
     if (outcome.kind === 'error' && !args) addStrayTimer(tracked, command);
-    if (outcome.kind === 'error' && !mayDependOnCode(position, outcome.code)) return;
+    if (outcome.kind === 'error' && (hadObstacle || !mayDependOnCode(position, outcome.code))) return;
     // The candidate does that work with its own timer, or not at all.
     const isStrayRetry = position.cause === 'message' && tracked.strayTimers?.has(identifyLetter(actual));
     const own = args && !isStrayRetry ? this.#shadow.run({ ...call, args }, position) : undefined;
@@ -233,21 +239,21 @@ export class Candidate {
 
   /** Repeats the last change if it was not a command. Must be called after each entry. */
   flush(actual: EntityReplica): void {
-    const machine = this.#change?.method.machine;
+    const machine = this.#change?.machine;
     const tracked = machine && this.#find({ machine: machine.id, key: machine.key });
     if (!tracked) {
       this.#change = undefined;
       return;
     }
-    const { args, messages, method, position } = this.#takeChange(tracked);
+    const { invocation, position, timers } = this.#takeChange(tracked);
     if (!this.#options.releases) return;
     const { cause, index, session } = position;
     const sessions = findHeader(this.#shadow.replica, tracked)?.sessions;
     const isSessionEnd = cause === 'session-end' && session !== undefined;
     const isUnknown = isSessionEnd && sessions?.includes(session) === false;
-    const own = isUnknown ? undefined : this.#shadow.repeat(method, args, position);
-    const place = { index, command: { name: method.where, args: [] } };
-    this.#compareMessages(tracked, place, messages, own?.messages ?? []);
+    const own = isUnknown ? undefined : this.#shadow.repeat(invocation, position);
+    const place = { index, command: { name: invocation.method.where, args: [] } };
+    this.#compareMessages(tracked, place, timers.messages, own?.messages ?? []);
     // Such as an operator's edit of a damaged value, which a repair must not undo unasked.
     if (own?.outcome.kind === 'error' && !isSessionEnd) {
       const succeeded = { kind: 'value', value: actual.codec.encode(undefined) } as const;
@@ -339,13 +345,13 @@ export class Candidate {
     throw new DecoraftError('SchemaMismatch', `${problem}; correct the source, and use --candidate ${name}`);
   }
 
-  #takeChange(tracked: Tracked): Change {
+  #takeChange(tracked: Tracked): RunningCommand {
     const change = this.#change!;
     this.#change = undefined;
     tracked.exists = !change.isDestroyed;
     if (this.#options.releases) return change;
     tracked.undoneCount += 1;
-    tracked.keepsTimers ||= change.messages.length > 0;
+    tracked.keepsTimers ||= change.timers.messages.length > 0;
     return change;
   }
 
@@ -377,7 +383,6 @@ export class Candidate {
         cause: 'timer',
         session: undefined,
         principal: timer.principal,
-        transientError: undefined,
       });
       this.#compareMessages(tracked, { index, command: describeCall(shadow.replica, call) }, [], messages);
     }
@@ -507,8 +512,8 @@ function isValidKey(key: string | undefined): boolean {
  * A failed message or timer is a dead letter. An operator may still retry it, so the candidate must not run
  * it too.
  */
-function mayDependOnCode({ cause, shortage, transientError }: CommandPosition, code: string): boolean {
-  return cause === 'client' && !shortage && !transientError && ERRORS_OF_CODE.has(code);
+function mayDependOnCode({ cause }: CommandPosition, code: string): boolean {
+  return cause === 'client' && ERRORS_OF_CODE.has(code);
 }
 
 /** Like replicas, compares errors only by their codes. */

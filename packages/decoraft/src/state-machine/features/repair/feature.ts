@@ -152,19 +152,14 @@ export class Repairs implements Feature {
 
   /** Returns the changed tables, which are not committed yet. */
   #writeRows(entity: RegisteredMachine, { clearsTables, rows }: RepairProposal): OpenTables | undefined {
-    const tables = this.#replica.tables.open(entity);
-    tables?.attempt(
-      entity.instance,
-      (check) => check(),
-      () => {
-        if (clearsTables) for (const name of entity.tables) tables.get(name).clear();
-        for (const { key, table, value } of rows) {
-          const rowKey = decodeState(key) as OrderedKey;
-          if (value.length > 0) tables.get(table).set(rowKey, decodeState(value));
-          else tables.get(table).delete(rowKey);
-        }
-      },
-    );
+    const tables = this.#replica.tables.open(entity, { demand: (check) => check() });
+    if (!tables) return undefined;
+    if (clearsTables) for (const name of entity.tables) tables.get(name).clear();
+    for (const { key, table, value } of rows) {
+      const rowKey = decodeState(key) as OrderedKey;
+      if (value.length > 0) tables.get(table).set(rowKey, decodeState(value));
+      else tables.get(table).delete(rowKey);
+    }
     return tables;
   }
 }

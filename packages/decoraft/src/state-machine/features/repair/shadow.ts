@@ -12,11 +12,11 @@ import {
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames, getFormerNames } from '../../api/renamed.js';
-import type { CommandMethod } from '../../replica/calls/operation.js';
-import type { CommandExecution, CommandPosition } from '../../replica/calls/running-command.js';
+import type { Invocation } from '../../replica/calls/running-command.js';
+import type { CommandPosition } from '../../replica/calls/position.js';
 import { toErrorOutcome } from '../../replica/entry-result.js';
 import { constructAsRecorded, getArguments, getDefinition } from '../../replica/machines/definition.js';
-import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
 import { validateMachine } from '../../replica/machines/registration.js';
 import { getOriginal } from '../../replica/machines/released-instance.js';
@@ -75,7 +75,7 @@ export class Shadow {
     Array.from(replica.upgrades.activate({ ...first, machines }, 0, 0));
   }
 
-  getMachine(id: MachineId): RunnableVersion {
+  getMachine(id: MachineId): RegisteredMachine {
     return this.replica.machines.find(id)!.active;
   }
 
@@ -104,21 +104,17 @@ export class Shadow {
 
   /** Runs a command with the time, the caller and the random numbers of `position`. */
   run(call: Call, position: CommandPosition): Output {
-    const { commands, dispatcher } = this.replica;
-    return this.#collect(call.machine, position, (own) => {
-      const bound = dispatcher.resolve('cmd', call);
-      return bound.instances.run(bound, call.args, own, commands.execute);
-    });
+    const { dispatcher } = this.replica;
+    return this.#collect(call.machine, position, () =>
+      dispatcher.resolve('cmd', call).toInvocation(call.args),
+    );
   }
 
   /** Like {@link run}, for a change that is not a command, such as `sessionEnded()`. */
-  repeat(method: CommandMethod, args: Uint8Array, position: CommandPosition): Output {
-    const { commands, machines } = this.replica;
+  repeat({ args, key, method }: Invocation, position: CommandPosition): Output {
     const { machine, name, run, where } = method;
     const repeated = { machine: this.getMachine(machine.id), name, where, run, observer: undefined };
-    return this.#collect(machine.id, position, (own) =>
-      machines.getInstances(machine.id).change(machine.key, commands.execute, repeated, args, own),
-    );
+    return this.#collect(machine.id, position, () => ({ method: repeated, key, args }));
   }
 
   /** Returns the timers that are due, the earliest first. */
@@ -167,20 +163,17 @@ export class Shadow {
     if (key !== undefined) this.replica.entities.stores.get(machine)!.forgetSession(key, { id });
   }
 
-  #collect(
-    machine: MachineId,
-    position: CommandPosition,
-    run: (position: CommandPosition) => CommandExecution,
-  ): Output {
+  #collect(machine: MachineId, position: CommandPosition, getInvocation: () => Invocation): Output {
     const { codec, commands, effects } = this.replica;
     let messages: readonly NewMessage[] = [];
-    commands.afterChange = (change) => void (messages = change.messages);
+    commands.afterChange = (change) => void (messages = change.timers.messages);
     // The cluster has checked the quotas. The usage in this replica is another one.
     const principal = withoutQuotas(position.principal);
     try {
       const failure = this.#failures.get(machine);
       if (failure !== undefined) throw new DecoraftError('Internal', failure);
-      const { result } = run({ ...position, principal, ordinals: { next: 0 }, transientError: undefined });
+      const transaction = commands.createTransaction({ ...position, principal, ordinals: { next: 0 } });
+      const result = commands.execute(getInvocation(), transaction);
       return { outcome: { kind: 'value', value: result }, messages };
     } catch (thrown) {
       return { outcome: toErrorOutcome(codec, thrown), messages: [] };

@@ -11,14 +11,14 @@
  */
 import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
-import type { CommandRun } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/calls/running-command.js';
 import { SUSPENDED } from '../../replica/entry-result.js';
 import type { GroupLedger } from '../../replica/group-ledger.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { claimsRoom } from '../../replica/machines/without-rollback.js';
 import type { PausableWork } from '../../replica/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CommandMeter, Feature, Holder } from '../../replica/seams.js';
+import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/seams.js';
 import { type Holding, ShortageError } from '../../replica/shortage.js';
 import type { Section, SectionData } from '../../replica/snapshot/sections.js';
 import { encodeMachineState, getFields } from '../../state/machine-state.js';
@@ -94,9 +94,7 @@ function weighAtOnce(machine: RegisteredMachine): number {
 interface ChargeOptions {
   readonly quotas: GroupLedger;
   readonly meters: Map<MachineId, MachineMeter>;
-  readonly method: string;
-  readonly argumentBytes: number;
-  readonly run: CommandRun;
+  readonly transaction: BegunTransaction;
 }
 
 /** The charge for one command. It changes no meter before {@link commit}. */
@@ -105,19 +103,18 @@ class Charge implements CommandMeter {
   readonly needsCheckpoint: boolean = false;
   readonly #options: ChargeOptions;
   readonly #user: string;
-  readonly #rowBytesBefore: number;
   #fieldBytesBefore: number | undefined;
   #countWithoutLog: ((maxFreedBytes?: number) => number) | undefined;
   #addedBytes = 0;
 
   /** @throws ShortageError If the class declares that the command adds data, and the user has no room. */
   constructor(options: ChargeOptions) {
-    const { argumentBytes, method, quotas, run } = options;
-    const { machine, position } = run;
+    const { quotas, transaction } = options;
+    const { machine, obstacles, position } = transaction;
+    const { args, method } = transaction.invocation;
     const rules = position.semantics.machineMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
-    this.#rowBytesBefore = run.tables?.bytes ?? 0;
     if (isObservable(machine)) {
       const quota = position.principal?.quotas?.storedBytes;
       if (quota === undefined) return;
@@ -130,25 +127,24 @@ class Charge implements CommandMeter {
       this.observer = new GrowthObserver(machine.instance);
       return;
     }
-    const addsData = claimsRoom(machine.instance, method) || machine.addsData.get(method);
+    const addsData = claimsRoom(machine.instance, method.name) || machine.addsData.get(method.name);
     if (!(addsData ?? machine.isTransactional)) return;
-    this.#addedBytes = rules.commandBytes + argumentBytes;
-    const shortage = quotas.findShortage(position, 'machineBytes', this.#addedBytes);
+    this.#addedBytes = rules.commandBytes + args.length;
+    const shortage = quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes);
     if (shortage && addsData) throw new ShortageError(shortage);
     // The command may be the one that frees space.
     this.needsCheckpoint = shortage !== undefined;
   }
 
   beforeCheckpoint(): void {
-    const { machine } = this.#options.run;
+    const { machine } = this.#options.transaction;
     if (this.needsCheckpoint) this.#fieldBytesBefore = weighAtOnce(machine);
     // Another replica may have run this command with its undo log, so the exact size must not count.
     else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
-  verify(log?: UndoLog): void {
-    const { meters, quotas, run } = this.#options;
-    const { machine, position } = run;
+  verify({ machine, obstacles, tables }: RunningCommand, log?: UndoLog): void {
+    const { meters, quotas } = this.#options;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
     } else {
@@ -157,19 +153,18 @@ class Charge implements CommandMeter {
       this.#addedBytes = counted ?? this.#addedBytes;
     }
     const shortage =
-      quotas.findShortage(position, 'machineBytes', this.#addedBytes) ??
-      quotas.findShortage(position, 'storedBytes', this.#addedRowBytes);
+      quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes) ??
+      quotas.findShortage(obstacles.claimant, 'storedBytes', tables?.addedBytes ?? 0);
     if (!shortage) return;
-    position.shortage = shortage;
+    obstacles.shortage = shortage;
     throw new ShortageError(shortage);
   }
 
-  commit(): void {
-    const { argumentBytes, meters, quotas, run } = this.#options;
-    const { machine, position } = run;
+  commit({ invocation, machine, position, tables }: RunningCommand): void {
+    const { meters, quotas } = this.#options;
     const rules = position.semantics.machineMeters;
     const addedBytes = this.#addedBytes;
-    const rowBytes = this.#addedRowBytes;
+    const rowBytes = tables?.addedBytes ?? 0;
     let meter = meters.get(machine.id);
     if (!meter) {
       if (addedBytes <= 0 && rowBytes <= 0) return;
@@ -177,15 +172,11 @@ class Charge implements CommandMeter {
       meters.set(machine.id, meter);
     }
     meter.commands += 1;
-    meter.writes.add(this.#user, Math.max(rules.commandBytes + argumentBytes, Math.abs(addedBytes)));
+    meter.writes.add(this.#user, Math.max(rules.commandBytes + invocation.args.length, Math.abs(addedBytes)));
     meter.bytes += meter.fields.add(this.#user, addedBytes);
     if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
     if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > rules.urgentFraction)
       meter.urgentBytes = meter.fields.total;
-  }
-
-  get #addedRowBytes(): number {
-    return (this.#options.run.tables?.bytes ?? 0) - this.#rowBytesBefore;
   }
 }
 
@@ -215,13 +206,13 @@ export class MachineMeters implements Feature {
     return this.#core.semantics.machineMeters;
   }
 
-  readonly openMeter = (method: string, argumentBytes: number, run: CommandRun): CommandMeter | undefined => {
-    const { machine, position } = run;
+  readonly openMeter = (transaction: BegunTransaction): CommandMeter | undefined => {
+    const { machine, position } = transaction;
     const meters = this.#meters;
     if (machine.key !== undefined || !(position.principal?.quotas ?? meters.has(machine.id)))
       return undefined;
     if (isSystemMachine(machine.id)) return undefined;
-    return new Charge({ quotas: this.#core.quotas, meters, method, argumentBytes, run });
+    return new Charge({ quotas: this.#core.quotas, meters, transaction });
   };
 
   get nextDueMs(): number {

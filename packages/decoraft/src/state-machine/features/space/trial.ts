@@ -20,19 +20,13 @@
 import { hasCode, type Principal, unreachable } from '../../../base/index.js';
 import type { Call, SessionId } from '../../../protocol/index.js';
 import { type BoundOperation, describeCommand } from '../../replica/calls/operation.js';
-import type { CommandPosition } from '../../replica/calls/running-command.js';
-import { combineObservers } from '../../replica/calls/transaction.js';
-import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import type { CommandPosition } from '../../replica/calls/position.js';
+import type { RunningCommand } from '../../replica/calls/running-command.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { encodeMachineState } from '../../state/machine-state.js';
-import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import { GrowthObserver } from './growth.js';
 import { restartIfInterrupted } from '../../state/interruptions.js';
-
-/** Thrown after the command of a trial has returned, because an undo log only rolls back a function that throws. */
-const TRIAL_ENDED = new Error('the trial run has ended');
 
 /** Describes a command that adds data, or may add data. */
 export interface Growth {
@@ -99,10 +93,7 @@ function examine(candidate: Candidate): Finding {
     method: `the trial of ${bound.where}`,
   };
   try {
-    return core.calls.runLocal(call, () => {
-      const finding = examineInPlace(candidate);
-      return finding.kind === 'unknown' ? tryOnCopy(candidate) : finding;
-    });
+    return core.calls.runLocal(call, () => tryApproaches(candidate));
   } catch (thrown) {
     if (hasCode(thrown, 'ResourceExhausted')) return UNKNOWN;
     // A command that throws adds nothing. It may enter the log, so that its caller receives the real error.
@@ -110,11 +101,11 @@ function examine(candidate: Candidate): Finding {
   }
 }
 
-/** Uses the declaration of the class, or else a trial with an undo log. Throws if the command could not even begin. */
-function examineInPlace(candidate: Candidate): Finding {
-  const { args, bound, core, position } = candidate;
+/** Throws what the command throws. */
+function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const { instances } = bound;
-  const key = instances.keys ? bound.read(args)[0] : undefined;
+  const invocation = bound.toInvocation(args);
+  const { key } = invocation;
   // `exists` throws for a key that a split has moved. It must be called before the declaration is used: such a command
   // must enter the log even if it adds data, because its reply tells the client the new group of the key.
   const createsEntity = instances.keys?.exists(key) === false;
@@ -122,62 +113,22 @@ function examineInPlace(candidate: Candidate): Finding {
   if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_DATA : ADDS_NOTHING;
   if (!bound.machine.isTransactional) return createsEntity ? ADDS_DATA : UNKNOWN;
   const machine = instances.read(key);
-  // A trial must not run a command that the access rule refuses: its result could tell the caller about the entity.
-  if (instances.keys && position.principal)
-    core.features.guard?.checkCommand(machine, bound.name, position.principal);
-  return tryWithUndoLog(candidate, machine, createsEntity);
-}
-
-/** Runs the command on the real state, measures its growth, and rolls it back. */
-function tryWithUndoLog(candidate: Candidate, machine: RunnableVersion, createsEntity: boolean): Finding {
-  const { args, bound, core, position } = candidate;
-  const { timers } = machine;
+  const transaction = core.commands.createTransaction(position).begin({ machine }, invocation);
   const growth = new GrowthObserver(machine.instance);
-  // A snapshot that is being written may still read this state, so it must observe the writes of a trial too.
-  const views = core.views.prepareChange(machine.id);
-  const log = new UndoLog(machine, views ? combineObservers(growth, views) : growth);
-  const tables = core.tables.open(machine);
-  const measure = (): Finding => {
-    const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
-    if (isDestroyed) return ADDS_NOTHING;
-    if (createsEntity) return ADDS_DATA;
-    const bytes = growth.countBytes(log, timers.requestedArguments) + countRowGrowth(tables);
-    return bytes > 0 ? ADDS_DATA : ADDS_NOTHING;
-  };
-  // If the command throws, the finding keeps this value.
-  let finding = ADDS_NOTHING;
-  try {
-    log.run(() => {
-      finding = measure();
-      throw TRIAL_ENDED;
-    });
-  } catch {
-    // The undo log has restored the fields. It does not cover the timers and messages that the command has requested.
-    timers.discard();
-  }
-  return log.isAborted ? UNKNOWN : finding;
-}
+  const finding = transaction.rehearse(growth, (command, log) =>
+    judge(command, createsEntity ? Infinity : growth.countBytes(log, command.timers.requestedArguments)),
+  );
+  if (finding || !instances.keys) return finding ?? UNKNOWN;
 
-/** Runs the command on a copy of its entity, and compares the encoded sizes. Throws what the command throws. */
-function tryOnCopy({ args, bound, core, position }: Candidate): Finding {
-  const { keys } = bound.instances;
-  if (!keys) return UNKNOWN;
   restartIfInterrupted();
-  const key = String(bound.read(args)[0]);
-  const machine = keys.copy(key);
-  const { timers } = machine;
-  const tables = core.tables.open(machine);
-  const bytesBefore = keys.exists(key) ? encodeMachineState(machine).length : 0;
-  const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
-  if (isDestroyed) return ADDS_NOTHING;
-  const timerBytes = timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
-  const bytesAfter = encodeMachineState(machine).length + timerBytes + countRowGrowth(tables);
-  return bytesAfter > bytesBefore ? ADDS_DATA : ADDS_NOTHING;
+  const copy = instances.keys.copy(key!);
+  const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
+  const command = transaction.runOnCopy(copy);
+  const timerBytes = command.timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
+  return judge(command, encodeMachineState(copy).length + timerBytes - bytesBefore);
 }
 
-/** Returns the bytes that the command has added to the rows of tables. Negative if it has removed more. */
-function countRowGrowth(tables: OpenTables | undefined): number {
-  if (!tables) return 0;
-  const unchanged = tables.reopen();
-  return tables.bytes - unchanged.bytes;
+/** @param addedBytes The growth of everything except the tables. */
+function judge({ isDestroyed, tables }: RunningCommand, addedBytes: number): Finding {
+  return !isDestroyed && addedBytes + (tables?.addedBytes ?? 0) > 0 ? ADDS_DATA : ADDS_NOTHING;
 }

@@ -54,11 +54,11 @@ export class Execution {
   constructor(parts: RunParts, signals: SignalRecord) {
     const { command, journal } = parts;
     const { codec, pins } = command.group;
-    const { id, instance, key = '' } = command.run.machine;
+    const { id, instance, key = '' } = command.machine;
     this.#parts = parts;
     this.#entity = instance;
     this.#signals = signals;
-    this.#nowMs = command.run.position.time;
+    this.#nowMs = command.position.time;
     this.#playback =
       takePlayback(instance, journal) ??
       new Playback(journal, { type: pins.load(id, RUN_PART, journal), id: key, codec });
@@ -80,7 +80,7 @@ export class Execution {
       }
       if (!playback.replay.isUndoing) this.#publishFields();
       if (progress.kind === 'waiting') {
-        const { index, ordinal } = command.run.position;
+        const { index, ordinal } = command.position;
         journal.revision = `${journal.uuid} ${index} ${ordinal}`;
         keepPlayback(this.#entity, playback, journal.revision);
       }
@@ -184,7 +184,7 @@ export class Execution {
   #toPause(halt: Halt): Pause {
     const { codec, command } = this.#parts;
     if (halt.kind === 'bug') {
-      reportBug(command.run.machine, 'run', halt.error);
+      reportBug(command.machine, 'run', halt.error);
       return { reason: describeBug(halt.error) };
     }
     const { path, request } = halt.step;

@@ -69,7 +69,7 @@ export class Intervention {
   }
 
   get #nowMs(): number {
-    return this.#run.command.run.position.time;
+    return this.#run.command.position.time;
   }
 
   #assertOpen(): void {
@@ -138,8 +138,8 @@ export class Intervention {
 
   #moveToActiveCode({ ignoresArguments = false }: RunActionOptions): void {
     const journal = this.#journal;
-    const { group, run } = this.#run.command;
-    Object.assign(journal, group.pins.pin(run.machine.id, RUN_PART));
+    const { group, machine } = this.#run.command;
+    Object.assign(journal, group.pins.pin(machine.id, RUN_PART));
     // The new code need not request a step that has had no effect, such as the call of a misspelt machine.
     for (const step of journal.steps) if (step.block === 'refused') step.isDiscarded = true;
     const { awaited, end } = this.#replay(!ignoresArguments).replay;
@@ -151,8 +151,8 @@ export class Intervention {
 
   #replay(comparesArguments: boolean): Playback {
     const journal = this.#journal;
-    const { group, run } = this.#run.command;
-    const { id, key = '' } = run.machine;
+    const { group, machine } = this.#run.command;
+    const { id, key = '' } = machine;
     const type = group.pins.load(id, RUN_PART, journal);
     const playback = new Playback(journal, { type, id: key, codec: group.codec, comparesArguments });
     if (playback.mismatch === undefined) return playback;

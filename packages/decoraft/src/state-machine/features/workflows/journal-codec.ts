@@ -27,7 +27,7 @@ export class JournalCodec {
   /** A run keeps the limits of its journal. Under a lower limit, it could never pass on a value that it has accepted. */
   get #semantics(): Semantics {
     const { journal } = this.#record;
-    return journal ? getSemantics(journal.semanticsVersion) : this.#command.run.position.semantics;
+    return journal ? getSemantics(journal.semanticsVersion) : this.#command.position.semantics;
   }
 
   /**
@@ -72,8 +72,8 @@ export class JournalCodec {
    * timeout of its own call, and repeat that call.
    */
   toRunError(thrown: unknown): RunError {
-    const { group, run } = this.#command;
-    const where = `${run.machine.name}.run`;
+    const { group, machine } = this.#command;
+    const where = `${machine.name}.run`;
     const code = thrown instanceof DecoraftError ? thrown.code : undefined;
     if (code === 'Cancelled') return { code, message: getErrorMessageWithoutCode(thrown) };
     const rejection = code === 'CommandRejected' ? thrown : toRejection(thrown, where);

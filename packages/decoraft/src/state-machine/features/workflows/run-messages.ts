@@ -38,9 +38,9 @@ export class RunMessages {
    * @throws DecoraftError For an unknown machine or command, and for an invalid key or argument.
    */
   sendStep(step: number, request: MachineRequest, key: string | undefined, childSeed?: string): void {
-    const { group, run } = this.#command;
+    const { group, machine } = this.#command;
     const { args, firstName, method, target } = request;
-    const child = childSeed === undefined ? undefined : { parent: run.machine.name, seed: childSeed };
+    const child = childSeed === undefined ? undefined : { parent: machine.name, seed: childSeed };
     const ticket: StepTicket = { uuid: this.#journal.uuid, step, ...(child && { child }) };
     this.#send({
       method,
@@ -53,7 +53,7 @@ export class RunMessages {
 
   /** Makes the code run in a command of its own. If that command fails, its error comes back to `$resume`. */
   sendAdvance(): void {
-    const { key, name } = this.#command.run.machine;
+    const { key, name } = this.#command.machine;
     const ticket: StepTicket = { uuid: this.#journal.uuid };
     this.#send({
       method: ADVANCE,
@@ -76,13 +76,13 @@ export class RunMessages {
       this.#send({ method, args, to: { machine, key, firstName: method } });
     } catch (thrown) {
       // An operator may have removed the other workflow. That must not keep this run from ending.
-      if (!hasCode(thrown, 'NotFound') || this.#command.isTransient(thrown)) throw thrown;
+      if (!hasCode(thrown, 'NotFound') || this.#command.obstacles.isTransient(thrown)) throw thrown;
     }
   }
 
   #send(message: Omit<RequestedTimer, 'delayMs'>): void {
-    const { run, timers } = this.#command;
-    timers.schedule(run.position.time, {
+    const { position, timers } = this.#command;
+    timers.schedule(position.time, {
       delayMs: 0,
       continuesCall: true,
       onBehalfOf: this.#onBehalfOf,
@@ -92,8 +92,11 @@ export class RunMessages {
 }
 
 /** Returns the parent that has sent the running `start`, with the seed that it has chosen for the child. */
-export function readParent({ group, run }: RunningCommand): Pick<Journal, 'parent' | 'seed'> | undefined {
-  const reply = run.position.message?.reply;
+export function readParent({
+  group,
+  position,
+}: RunningCommand): Pick<Journal, 'parent' | 'seed'> | undefined {
+  const reply = position.message?.reply;
   if (!reply) return undefined;
   const [id, { child, step, uuid }] = group.codec.decode(reply.args) as [string, StepTicket];
   return (

@@ -29,7 +29,7 @@ export class RunTimer {
   constructor(command: RunningCommand, record: TimerRecord) {
     this.#command = command;
     this.#record = record;
-    this.#nowMs = command.run.position.time;
+    this.#nowMs = command.position.time;
   }
 
   get isSet(): boolean {

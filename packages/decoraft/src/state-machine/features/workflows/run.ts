@@ -61,17 +61,17 @@ export class Run {
     this.codec = new JournalCodec(command, record);
     this.#timer = new RunTimer(command, record);
     this.#retentionMs = retentionMs;
-    this.#nowMs = command.run.position.time;
+    this.#nowMs = command.position.time;
   }
 
   start(args: readonly unknown[]): void {
-    const { context, run } = this.command;
+    const { context, position } = this.command;
     const { parent, seed = context.randomUUID().replaceAll('-', '') } = readParent(this.command) ?? {};
     if (this.record.journal) return this.#repeatStart(this.record.journal, args, parent);
     // Encoding checks the size.
     this.codec.encode(args, 'the arguments');
-    const { principal: caller } = run.position;
-    const principal = copyLoggedPrincipal(caller && { ...caller, owner: findCallOwner(run.position) });
+    const { principal: caller } = position;
+    const principal = copyLoggedPrincipal(caller && { ...caller, owner: findCallOwner(position) });
     const journal = this.#createJournal({ args, principal, seed, parent, continued: undefined }, this.#nowMs);
     // An early signal may have set the timer that removes the entity.
     this.#timer.cancel();
@@ -124,7 +124,7 @@ export class Run {
   /** Keeps the result of a `@signal` method until the workflow receives it. */
   signal(name: string, result: unknown): void {
     const { journal } = this.record;
-    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.command.run.position);
+    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.command.position);
     if (journal) this.#requestAdvance(journal);
     else this.#timer.expireAfter(this.#retentionMs);
   }
@@ -133,7 +133,7 @@ export class Run {
   cancel(): boolean {
     const journal = this.#findOpenJournal();
     if (journal && !journal.order.includes('cancel')) {
-      this.command.run.position.cleanup = 'begins';
+      this.command.obstacles.cleanup = 'begins';
       journal.order.push('cancel');
       this.#requestAdvance(journal);
     }
@@ -144,7 +144,7 @@ export class Run {
   terminate(): boolean {
     const journal = this.#findOpenJournal();
     if (!journal) return false;
-    this.command.run.position.cleanup = 'begins';
+    this.command.obstacles.cleanup = 'begins';
     for (const step of journal.steps) this.stopChild(journal, step, 'terminate');
     this.#end(journal, { state: 'terminated', ...this.#getTimes(journal), error: { ...TERMINATED } });
     return true;
@@ -161,7 +161,7 @@ export class Run {
     const journal = this.#findOpenJournal();
     if (journal?.parent?.uuid !== parentUuid) return;
     journal.parent.hasCancelled = true;
-    this.command.run.position.cleanup = 'begins';
+    this.command.obstacles.cleanup = 'begins';
     if (how === 'terminate') return void this.terminate();
     // A parent cancels only once. That must also reach a child which has caught another caller's cancellation.
     journal.order.push('cancel');
@@ -178,7 +178,7 @@ export class Run {
     journal.revision = undefined;
     this.#timer.wakeBy(pause.retryMs ?? Infinity, this.#getStarter(journal));
     if (pause.isByOperator) return;
-    const { key, name: machine } = this.command.run.machine;
+    const { key, name: machine } = this.command.machine;
     this.command.group.effects.addEffects([{ kind: 'run-paused', machine, key, reason: pause.reason }]);
   }
 
@@ -202,8 +202,8 @@ export class Run {
     const { journal } = this.record;
     if (!journal && !this.#timer.isSet) this.command.destroy();
     // A cancelled run must reach its end, although its user may have no room for the last steps.
-    const { position } = this.command.run;
-    if (position.principal?.quotas && journal?.order.includes('cancel')) position.cleanup ??= 'continues';
+    const { obstacles, position } = this.command;
+    if (position.principal?.quotas && journal?.order.includes('cancel')) obstacles.cleanup ??= 'continues';
     return journal && !hasEnded(journal.status) ? journal : undefined;
   }
 
@@ -245,8 +245,8 @@ export class Run {
   }
 
   #createJournal(origin: JournalOrigin, startedMs: number): Journal {
-    const { context, group, run } = this.command;
-    const { code, release, releaseId } = group.pins.pin(run.machine.id, RUN_PART);
+    const { context, group, machine, position } = this.command;
+    const { code, release, releaseId } = group.pins.pin(machine.id, RUN_PART);
     const { args, continued, parent, principal, seed } = origin;
     this.record.journal = {
       code,
@@ -257,7 +257,7 @@ export class Run {
       uuid: context.randomUUID(),
       seed,
       createdMs: this.#nowMs,
-      semanticsVersion: run.position.semantics.version,
+      semanticsVersion: position.semantics.version,
       continued,
       parent,
       steps: [],
@@ -290,7 +290,7 @@ export class Run {
     if (parent?.uuid === journal.uuid)
       throw createRejection('run-exists', 'a run cannot be its own child; choose another ID, or omit it');
     const hasSameArguments = getStartHash(journal) === hashString(canonicalKey(args));
-    const hasSameCaller = getActor(journal.principal) === getActor(this.command.run.position.principal);
+    const hasSameCaller = getActor(journal.principal) === getActor(this.command.position.principal);
     const hasOtherParent = parent && journal.parent && !hasEnded(status);
     if (!hasSameArguments || !hasSameCaller || hasOtherParent)
       throw createRejection(
@@ -330,7 +330,7 @@ export class Run {
   #getStarter(journal: Journal): LoggedPrincipal | undefined {
     // A run that began without authentication has no starter. If the current caller has a principal, the run
     // continues as `ANONYMOUS`. Otherwise its steps would run with the rights of the sender of a signal.
-    const caller = this.command.run.position.principal;
+    const caller = this.command.position.principal;
     return copyLoggedPrincipal(journal.principal ?? (caller ? ANONYMOUS : undefined));
   }
 }

@@ -83,7 +83,7 @@ function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOu
     journal,
     step,
     fits ? outcome : codec.toErrorOutcome(createLimitError(journal)),
-    command.run.position.time,
+    command.position.time,
   );
   return undefined;
 }
@@ -91,7 +91,7 @@ function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOu
 /** Starts the backoff of a call, or ends its attempts if the failed one was its last. */
 function recordFailure({ codec, command, journal }: Parts, number: number, step: Step): Pause | undefined {
   const { call, failures = 0, hasUndo, name } = step;
-  const { time } = command.run.position;
+  const { time } = command.position;
   if (call && failures < call.maxAttempts) {
     step.dueMs = time + drawBackoffMs(call, failures, command.context.random());
     return undefined;
@@ -111,7 +111,7 @@ function postponeChild({ command, journal }: Parts, number: number, step: Step):
   return {
     reason: `${name} cannot start yet: ${lastFailure}`,
     step: number,
-    retryMs: command.run.position.time + delayMs,
+    retryMs: command.position.time + delayMs,
   };
 }
 

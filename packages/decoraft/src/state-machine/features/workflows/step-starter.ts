@@ -39,7 +39,7 @@ export class StepStarter {
   constructor(parts: RunParts, playback: Playback) {
     this.#parts = parts;
     this.#playback = playback;
-    this.#nowMs = parts.command.run.position.time;
+    this.#nowMs = parts.command.position.time;
   }
 
   /**
@@ -87,17 +87,17 @@ export class StepStarter {
 
   #tryPerform(number: number, step: Step, request: StepRequest): Pause | undefined {
     const { command, journal } = this.#parts;
-    const { position } = command.run;
+    const { obstacles, position } = command;
     try {
       this.#perform(number, step, request);
       return undefined;
     } catch (thrown) {
-      if (!(thrown instanceof DecoraftError) || position.shortage?.isTooLarge) throw thrown;
-      const isMissing = command.isTransient(thrown);
+      if (!(thrown instanceof DecoraftError) || obstacles.shortage?.isTooLarge) throw thrown;
+      const isMissing = obstacles.isTransient(thrown);
       // Nothing has happened before the first steps of `start`, so its caller receives the error.
       if (isMissing && position.cause === 'client') throw thrown;
       // Otherwise the command would wait for the missing receiver in its mailbox, and block the run's replies.
-      position.transientError = undefined;
+      obstacles.transientError = undefined;
       step.block = 'refused';
       step.failures = (journal.steps[number]?.failures ?? 0) + 1;
       step.lastFailure = getErrorMessageWithoutCode(thrown);

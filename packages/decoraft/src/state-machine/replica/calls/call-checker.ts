@@ -10,7 +10,7 @@ import {
 import type { ValueCodec } from '../../api/machine.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from '../events/event-keys.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
-import type { RunnableVersion } from '../machines/machine-versions.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import { assertNotInternal } from '../machines/registration.js';
 import { addNextContract, findFirstUse } from '../machines/table-changes.js';
 import type { CheckContext, Features, FirstUse } from '../seams.js';
@@ -116,7 +116,7 @@ export class CallChecker {
   }
 
   /** Returns the newest class that has an operation, so that new roles apply before the group has upgraded. */
-  findClass(machine: MachineId, operation: number): RunnableVersion | undefined {
+  findClass(machine: MachineId, operation: number): RegisteredMachine | undefined {
     const { active, newest } = this.#options.machines.find(machine) ?? {};
     return [newest, active].find((each) => each?.roles.has(operation));
   }

@@ -4,7 +4,8 @@ import type { ValueCodec } from '../../api/machine.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { getOperation } from './decode-call.js';
-import { BoundOperation, type CommandObserver } from './operation.js';
+import { BoundOperation } from './operation.js';
+import type { CommandObserver } from './running-command.js';
 import type { UserCalls } from './user-calls.js';
 
 /** Returns the observer of a method, for metrics. */

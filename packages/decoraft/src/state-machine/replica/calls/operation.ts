@@ -23,9 +23,8 @@ import {
 import type { ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from '../machines/instances.js';
-import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
-import type { OpenTables } from '../tables/open-tables.js';
+import type { CommandMethod, CommandObserver, Invocation } from './running-command.js';
 import type { UserCall, UserCalls } from './user-calls.js';
 import { reportBug } from '../../state/bugs.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
@@ -33,34 +32,6 @@ import { PROCESS_SOURCES } from '../../realm/sources.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
-
-/** Measures the runs of a command or query method. Must not throw or touch the state. */
-export interface CommandObserver {
-  started(): void;
-  ended(hasFailed: boolean): void;
-}
-
-/** Code of a machine that runs as a transaction: a `@cmd` method, or a hook such as `sessionEnded()`. */
-export interface CommandMethod {
-  readonly machine: RunnableVersion;
-  readonly name: string;
-  /** `machine.method` */
-  readonly where: string;
-  /** Decodes the arguments, for the report of a fault. */
-  readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
-  readonly observer: CommandObserver | undefined;
-  /**
-   * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
-   * command.
-   *
-   * @returns The encoded result.
-   */
-  readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
-  /** Follows each {@link run} that keeps the instance: within the transaction, but without a context. May throw. */
-  readonly inspect?: ((self: RegisteredMachine) => void) | undefined;
-  /** Checks the fields that the method has left. To fail the command, it restores them and throws. */
-  readonly verify?: ((tables: OpenTables | undefined) => void) | undefined;
-}
 
 /** Describes a command or query for the limits of the node. */
 export function describeCommand(
@@ -83,7 +54,7 @@ export function describeCommand(
 
 export interface BoundOperationOptions {
   readonly calls: UserCalls;
-  readonly machine: RunnableVersion;
+  readonly machine: RegisteredMachine;
   readonly instances: Instances;
   /** The table that contains the operation. */
   readonly table: CallTable;
@@ -106,7 +77,7 @@ interface Input {
  * group activates another table or restores a snapshot.
  */
 export class BoundOperation implements CommandMethod, CallTarget {
-  readonly machine: RunnableVersion;
+  readonly machine: RegisteredMachine;
   readonly instances: Instances;
   readonly operation: Operation;
   readonly types: CallTable['types'];
@@ -247,6 +218,16 @@ export class BoundOperation implements CommandMethod, CallTarget {
     } catch {
       return false;
     }
+  }
+
+  /** Finds the instance of a command. Throws like {@link read}. */
+  toInvocation(args: Uint8Array): Invocation {
+    if (!this.instances.keys) return { method: this, key: undefined, args };
+    // Read for the key, and used by the first attempt. Each attempt needs its own copy.
+    const unused = [this.read(args)];
+    const run = (self: RegisteredMachine): Uint8Array => this.call(self, unused.pop() ?? this.read(args));
+    const { machine, name, observer, read, where } = this;
+    return { method: { machine, name, where, observer, read, run }, key: unused[0]![0] as string, args };
   }
 
   /** A method may keep or change its arguments, so each run decodes its own. */

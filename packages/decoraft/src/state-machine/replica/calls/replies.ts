@@ -2,8 +2,8 @@
 import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
 import type { StableError } from '../../../protocol/index.js';
 import { ShortageError } from '../shortage.js';
-import type { CommandMethod } from './operation.js';
-import type { CommandGroup } from './running-command.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { ApplyEffects } from '../entry-result.js';
 import { findBug, isEngineError } from '../../state/bugs.js';
 import type { Semantics } from '../../semantics/versions.js';
 
@@ -13,14 +13,6 @@ export function checkReplySize(bytes: Uint8Array, what: string, semantics: Seman
   if (bytes.length <= maxReplyBytes) return bytes;
   const message = `${what}: ${bytes.length} bytes are above the limit of ${maxReplyBytes}; store the data elsewhere, and pass its ID`;
   throw new DecoraftError('InvalidArgument', message);
-}
-
-/** Returns a method that fails, within its transaction, if its result does not fit a reply. */
-export function limitResult(method: CommandMethod, semantics: Semantics): CommandMethod {
-  const { inspect, machine, name, observer, read, where, verify } = method;
-  const run: CommandMethod['run'] = (self, args) =>
-    checkReplySize(method.run(self, args), `the result of ${machine.name}.${name}`, semantics);
-  return { machine, name, observer, read, where, run, inspect, verify };
 }
 
 /** The refusal of a guarded message by a class that admits no user at all. Its sender has made a mistake. */
@@ -34,7 +26,7 @@ export function isDeliberate(thrown: unknown): boolean {
 
 /** Encodes an error as a `StableError`. A text that may differ between replicas only goes to the log. */
 export function encodeStableError(
-  { codec, effects }: Pick<CommandGroup, 'codec' | 'effects'>,
+  { codec, effects }: { readonly codec: ValueCodec; readonly effects: ApplyEffects },
   semantics: Semantics,
   thrown: unknown,
   where: string,

@@ -1,78 +1,57 @@
-import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
-import type { MachineId, SessionId } from '../../../protocol/index.js';
-import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
-import type { Digest } from '../../state/digest.js';
+import { ANONYMOUS, copyPrincipal, DecoraftError, NO_BYTES, rethrowFault } from '../../../base/index.js';
+import type { MachineId, Operation, OperationId } from '../../../protocol/index.js';
+import { type CommandContext, type Running, setRunning } from '../../api/machine.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { SeededSources } from '../../realm/sources.js';
+import { Digest } from '../../state/digest.js';
 import type { ApplyEffects } from '../entry-result.js';
+import { subscriptionKey } from '../events/event-keys.js';
 import type { MachineClass } from '../machines/definition.js';
-import type { CommandCause, Message } from '../messages/delivery.js';
+import type { ActivatedVersions } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
-import { type Shortage, ShortageError } from '../shortage.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Obstacles } from './obstacles.js';
+import type { CommandPosition } from './position.js';
+import { checkReplySize } from './replies.js';
+import { Requests, type SchedulingGroup } from './requests.js';
 
-/** The position and identity of one command, which all attempts to run it share. */
-export interface CommandPosition {
-  readonly index: number;
-  /** See `CommandContext.ordinal`. */
-  readonly ordinal: number;
-  readonly term: number;
-  readonly time: number;
-  readonly cause: CommandCause;
-  readonly session: SessionId | undefined;
-  readonly principal: LoggedPrincipal | undefined;
-  /** See `TimestampedProposal.seed`. */
-  readonly seed: Uint8Array;
-  readonly semantics: Semantics;
-  /** Numbers the events of an entry across all commands that run at it. */
-  readonly ordinals: { next: number };
-  /** The first transient error that the command has met: see `transient-errors.ts`. */
-  transientError: DecoraftError | undefined;
-  /** Set if the group has no room for the messages or timers of the command. */
-  shortage?: Shortage;
-  /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */
-  debt?: Shortage | undefined;
-  /**
-   * Set by a command that must add a little in order to free more. No quota refuses the one that `begins` a
-   * cleanup, so it must be small, and happen once per instance.
-   */
-  cleanup?: 'begins' | 'continues';
-  /** Set if the command has scheduled a timer that a shared account pays for, and has room for: see `attribute`. */
-  nextPayer?: string | undefined;
-  /** Set if the command runs for a message or a timer. */
-  message?: Partial<Message>;
-  /** See `UserCall.hasFullLimit`. */
-  hasFullLimit?: boolean;
+/** Measures the runs of a command or query method. Must not throw or touch the state. */
+export interface CommandObserver {
+  started(): void;
+  ended(hasFailed: boolean): void;
 }
 
-/** The machine, timers, tables and position that a command runs with. */
-export interface CommandRun {
+/** Code of a machine that runs as a transaction: a `@cmd` method, or a hook such as `sessionEnded()`. */
+export interface CommandMethod {
   readonly machine: RegisteredMachine;
-  readonly timers: TimerScheduler;
-  readonly tables: OpenTables | undefined;
-  readonly position: CommandPosition;
-  /** Called for every notified event, with or without subscribers. */
-  readonly onNotified?: (event: string, parameters: readonly unknown[], value: unknown) => void;
-  /** Called when the command starts again: its events and timer requests so far are discarded. */
-  readonly onRestarted?: () => void;
+  readonly name: string;
+  /** `machine.method` */
+  readonly where: string;
+  /** Decodes the arguments, for the report of a fault. */
+  readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
+  readonly observer: CommandObserver | undefined;
+  /**
+   * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
+   * command.
+   *
+   * @returns The encoded result.
+   */
+  readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+}
+
+/** A method with the instance and the arguments of one command. */
+export interface Invocation {
+  readonly method: CommandMethod;
+  /** `undefined` for a single machine. */
+  readonly key: string | undefined;
+  readonly args: Uint8Array;
 }
 
 /** An event notified by a command. */
-export interface Notification {
+interface Notification {
   readonly key: string;
   readonly ordinal: number;
   readonly value: Uint8Array;
-}
-
-/** The result of a command, with the events that it notified and that have subscribers. */
-export interface CommandExecution {
-  readonly result: Uint8Array;
-  readonly notifications: readonly Notification[];
-  /** Covers all its events, also those without subscribers; `undefined` if there are none. */
-  readonly eventDigest: Digest | undefined;
-  /** Whether the command has destroyed its entity. */
-  readonly isDestroyed: boolean;
-  /** Set if the command has called `declareOwner`. */
-  readonly newOwner: string | undefined;
 }
 
 /** The hash of one part of a fingerprint, and the ID and number of a release that has it. */
@@ -89,39 +68,138 @@ export interface CodePins {
   load(machine: MachineId, part: string, pin: CodePin): MachineClass;
 }
 
-/** The parts of a group that Decoraft's own base classes use in their commands. */
-export interface CommandGroup {
-  readonly codec: ValueCodec;
+/** The parts of a group that a running command uses, and with it Decoraft's own base classes. */
+export interface CommandGroup extends SchedulingGroup {
+  readonly machines: SchedulingGroup['machines'] & { readonly activations: ActivatedVersions };
+  readonly subscriptions: {
+    encodeIfObserved(
+      machine: MachineId,
+      event: OperationId,
+      encode: () => Notification,
+    ): Notification | undefined;
+  };
   readonly pins: CodePins;
   readonly effects: ApplyEffects;
 }
 
-/** One attempt to run a command, as its machine sees it. */
+/** Receives the output of a command as the user's code has passed it, for the checks of development. */
+export interface Trace {
+  /** Called for each attempt. The output of earlier attempts is discarded. */
+  begin(command: RunningCommand): void;
+  noteEvent(event: object): void;
+  noteRequest(request: object): void;
+}
+
+type Attempt = Pick<
+  RunningCommand,
+  'group' | 'invocation' | 'machine' | 'obstacles' | 'position' | 'tables' | 'trace'
+>;
+
+/**
+ * One attempt to run a command, with all its output apart from the fields. None of that output has an effect until
+ * its `Transaction` commits.
+ */
 export class RunningCommand implements Running {
-  readonly run: CommandRun;
+  /** The command whose method is running. */
+  static current: RunningCommand | undefined;
+
   readonly group: CommandGroup;
+  readonly position: CommandPosition;
+  readonly obstacles: Obstacles;
+  readonly invocation: Invocation;
+  /** The single machine, the entity, or a copy of either. */
+  readonly machine: RegisteredMachine;
+  readonly tables: OpenTables | undefined;
+  readonly trace: Trace | undefined;
+
+  result: Uint8Array = NO_BYTES;
+  /** `undefined` until the command uses timers or messages. */
+  requests: Requests | undefined;
+  /** The events that have subscribers. */
   readonly notifications: Notification[] = [];
-  eventDigest: Digest | undefined;
+  /** The number of positions that its events take, including the events without subscribers. */
+  eventCount = 0;
   isDestroyed = false;
+  /** Set if the command has called {@link declareOwner}. */
   newOwner: string | undefined;
+  #eventDigest: Digest | undefined;
   #context: CommandContext | undefined;
 
-  constructor(run: CommandRun, group: CommandGroup) {
-    this.group = group;
-    this.run = run;
+  constructor(attempt: Attempt) {
+    this.group = attempt.group;
+    this.position = attempt.position;
+    this.obstacles = attempt.obstacles;
+    this.invocation = attempt.invocation;
+    this.machine = attempt.machine;
+    this.tables = attempt.tables;
+    this.trace = attempt.trace;
   }
 
-  get timers(): Running['timers'] {
-    return this.run.timers;
+  get timers(): Requests {
+    return (this.requests ??= new Requests(this));
   }
 
-  /** Whether an error is transient, or due to a limit. The command must not store such an error as an outcome. */
-  isTransient(thrown: unknown): boolean {
-    return thrown instanceof ShortageError || thrown === this.run.position.transientError;
+  /** Created on first use: most commands never read it. */
+  get context(): CommandContext {
+    return (this.#context ??= this.#createContext());
+  }
+
+  /** Calls the method, with the context, the tables and the random numbers of this command. Throws what it throws. */
+  run(): void {
+    const { machine, position, tables } = this;
+    const { args, method } = this.invocation;
+    const { instance } = machine;
+    const sources = new SeededSources(position, () => position.time);
+    const call = (): Uint8Array => runInRealm(findRealm(instance), sources, () => method.run(machine, args));
+    this.trace?.begin(this);
+    RunningCommand.current = this;
+    setRunning(instance, this);
+    try {
+      this.result = tables ? tables.run(instance, call) : call();
+    } finally {
+      RunningCommand.current = undefined;
+      setRunning(instance, undefined);
+    }
+    // The result may have run code of the user, such as a getter.
+    rethrowFault();
+    if (position.message?.reply)
+      checkReplySize(this.result, `the result of ${method.where}`, position.semantics);
+  }
+
+  /** @param source The machine or entity that has the event. */
+  notify(source: RegisteredMachine, event: Operation, parameters: readonly unknown[], value: unknown): void {
+    const { codec, machines, subscriptions } = this.group;
+    const id = event.id as OperationId;
+    // Whether the command fails or runs again must not depend on who listens.
+    const encoded = source.isTransactional ? codec.encode(value) : undefined;
+    const encodedParameters = encoded && parameters.length > 0 ? codec.encode(parameters) : NO_BYTES;
+    // Replicas without this event do not count it, so no replica may until the group has activated it.
+    // Until then it has no subscribers, but may have local observers.
+    const isCounted = machines.activations.of(source.id)?.operations.has(id) !== false;
+    const ordinal =
+      this.position.ordinals.next + this.eventCount + (isCounted ? 0 : this.notifications.length);
+    if (isCounted) {
+      this.eventCount += 1;
+      this.#eventDigest ??= new Digest();
+      this.#eventDigest
+        .addWord(id)
+        .addBytes(encodedParameters)
+        .addBytes(encoded ?? NO_BYTES);
+    }
+    this.trace?.noteEvent({ event: event.name, parameters, value });
+    const notification = subscriptions.encodeIfObserved(source.id, id, () => {
+      const key = subscriptionKey(
+        source.id,
+        id,
+        source.key === undefined ? parameters : [source.key, ...parameters],
+      );
+      return { key, ordinal, value: encoded ?? codec.encode(value) };
+    });
+    if (notification) this.notifications.push(notification);
   }
 
   destroy(): void {
-    const { key, name } = this.run.machine;
+    const { key, name } = this.machine;
     if (key === undefined)
       throw new DecoraftError(
         'InvalidArgument',
@@ -131,22 +209,25 @@ export class RunningCommand implements Running {
   }
 
   declareOwner(owner: string): void {
-    const { machine, position } = this.run;
+    const { machine, obstacles, position } = this;
     if (!position.semantics.commands.hasAttribution) {
       const message = `${machine.name}: declareOwner() needs version 7 of the semantics; finish the upgrade of all nodes`;
-      position.transientError ??= new DecoraftError('Unavailable', message);
-      throw position.transientError;
+      obstacles.transientError ??= new DecoraftError('Unavailable', message);
+      throw obstacles.transientError;
     }
     this.newOwner = owner;
   }
 
-  /** Created on first use: most commands never read it. */
-  get context(): CommandContext {
-    return (this.#context ??= this.#createContext());
+  /** Adds the output to a digest. Fields and rows are added where they are stored. */
+  addOutputTo(digest: Digest): void {
+    digest.addBytes(this.result).addWord(Number(this.isDestroyed));
+    if (this.#eventDigest) digest.addWord(this.#eventDigest.value);
+    if (this.newOwner !== undefined) digest.addText(this.newOwner);
+    this.requests?.addRequestsTo(digest);
   }
 
   #createContext(): CommandContext {
-    const { position } = this.run;
+    const { position } = this;
     const { index, ordinal, session, term, time } = position;
     const principal = copyPrincipal(position.principal ?? ANONYMOUS);
     const { random, randomUUID } = position.semantics.commands.createRandom(position.seed, index, ordinal);

@@ -1,148 +1,256 @@
 /**
- * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint
- * from just before that command.
+ * # Transactions
  *
- * Replicas may choose differently, because derived fields differ. So both methods give the same state, and
- * in a machine with such fields, only the checkpoint refuses values.
+ * A command changes everything, or nothing. Take this method of the entity `accounts/ada`, which has 100 cents, and an
+ * index by that amount:
+ *
+ * ```ts
+ * @cmd pay(to: string, cents: number): void {
+ *   this.cents -= cents;
+ *   this.ledger.set(this.ledger.size, { to, cents });
+ *   this.send(Account, 'accounts', to).deposit(cents);
+ *   this.onPaid().notify(cents);
+ *   if (this.cents < 0) throw new Error('not enough money');
+ * }
+ * ```
+ *
+ * `pay('bob', 30)` first goes through {@link Transaction.prepare}, which does all that can fail. It runs the method,
+ * computes the index entry, and checks the stored values and the caller's quotas. That leaves these changes pending:
+ *
+ * | change          | pending as                                   | `commit`                | `rollBack`    |
+ * | --------------- | -------------------------------------------- | ----------------------- | ------------- |
+ * | field           | `cents = 70` in the instance itself          | marks the record as new | `cents = 100` |
+ * | row             | `ledger[0]` in `RunningCommand.tables`       | stores it               | drops it      |
+ * | message, timer  | `deposit(30)` in `RunningCommand.requests`   | queues it               | drops it      |
+ * | event           | `30` in `RunningCommand.notifications`       | numbers it              | drops it      |
+ * | index entry     | the key 70 in the `Participant`              | moves the entry         | drops it      |
+ * | charge          | the bytes of the row, in a meter             | adds them to the user's | drops it      |
+ *
+ * {@link Transaction.commit} runs no code of the user and checks nothing, so it cannot end halfway. A group runs one
+ * call at a time, so no other call sees the pending field, and there are no locks.
+ *
+ * `pay('bob', 130)` throws in its last line. Only the field needs work then, because the user's code assigns it
+ * directly. `protect-fields.ts` has recorded the old value, and puts it back. A few checks need the final fields, for
+ * example to encode them. If one of those fails, the instance is rebuilt from its encoded state instead.
+ *
+ * The same steps serve runs that never commit: a full node rehearses a command to see whether it adds data, and
+ * development repeats it on a copy to see whether it is deterministic.
  */
-import { rethrowFault, withoutLimits } from '../../../base/index.js';
-import type { Digest } from '../../state/digest.js';
-import { createRefusal } from '../../state/intake.js';
-import {
-  adoptState,
-  encodeMachineState,
-  rebuildDerived,
-  resetMachineState,
-} from '../../state/machine-state.js';
-import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
-import { type TransactionCheck, UndoLog } from '../../state/undo-log.js';
-import { digestFields, digestSample } from '../../state/value-digest.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { createFixedSources } from '../../realm/sources.js';
+import { reportBug } from '../../state/bugs.js';
+import type { AccessObserver } from '../../state/object-graph.js';
+import { ABORTED, UndoLog } from '../../state/undo-log.js';
+import { detachError } from '../entry-result.js';
+import type { NewEvent } from '../events/event-sink.js';
+import type { Participant } from '../machines/instances.js';
+import type { OwnSnapshots } from '../machines/own-snapshots.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { CopyOnWrite } from '../snapshot/replica-view.js';
+import { isHook } from '../messages/delivery.js';
+import type { CommandMeter, Features, VerifiedTransaction } from '../seams.js';
+import type { MachineViews } from '../snapshot/replica-view.js';
+import type { TableOpener } from '../tables/open-tables.js';
 import type { WriteSet } from './live-queries.js';
-import { restartIfInterrupted } from '../../state/interruptions.js';
+import { Obstacles } from './obstacles.js';
+import type { CommandPosition } from './position.js';
+import { type ChangeObservers, combineObservers, protectFields } from './protect-fields.js';
+import { type CommandGroup, type Invocation, RunningCommand, type Trace } from './running-command.js';
+import type { UserCalls } from './user-calls.js';
 
-/** The parts of a node that follow the changes of a command. */
-export interface ChangeObservers {
-  /** Set if the machine has live queries. */
-  readonly writes?: WriteSet | undefined;
-  /** Set while a snapshot reads the machine. */
-  readonly views?: CopyOnWrite | undefined;
-  /** Receives the stored values of a command that succeeds. */
-  readonly digest?: Digest | undefined;
+/** Thrown after a rehearsal, because an undo log only rolls back a function that throws. */
+const REHEARSED = new Error('the rehearsal has ended');
+
+export interface TransactionGroup extends CommandGroup {
+  readonly calls: UserCalls;
+  readonly features: Features;
+  readonly ownSnapshots: OwnSnapshots;
+  readonly tables: TableOpener;
+  readonly views: MachineViews;
 }
 
-/**
- * Runs a command. If it throws or stores a value that is not data, this throws, and the fields are as before.
- *
- * @param method The name of the command.
- * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
- */
-export function runTransaction<Result>(
-  machine: RegisteredMachine,
-  method: string,
-  attempt: () => Result,
-  { digest, views, writes }: ChangeObservers = {},
-  check?: TransactionCheck,
-): Result {
-  const local = writes && views ? combineObservers(writes, views) : (writes ?? views);
-  const metering = check?.observer;
-  const log = new UndoLog(
-    machine,
-    local && metering ? combineObservers(local, metering) : (local ?? metering),
-  );
-  try {
-    if (check?.needsCheckpoint) log.abort();
-    const result = log.run(() => {
-      const attempted = attempt();
-      if (!log.isAborted) check?.verify(log);
-      return attempted;
-    });
-    if (digest) digestChanges(digest, machine, log);
-    return result;
-  } catch (thrown) {
-    if (!log.isAborted) throw thrown;
-    rethrowFault();
-    if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
-  } finally {
-    if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
+export class Transaction implements VerifiedTransaction {
+  readonly position: CommandPosition;
+  readonly obstacles: Obstacles;
+  readonly #group: TransactionGroup;
+  #participant: Participant | undefined;
+  #invocation: Invocation | undefined;
+  /** Charges a single machine. An entity keeps its charges in its record, so its participant has them. */
+  #meter: CommandMeter | undefined;
+  /** The latest attempt, with its pending output. */
+  #command: RunningCommand | undefined;
+
+  constructor(group: TransactionGroup, position: CommandPosition) {
+    this.#group = group;
+    this.position = position;
+    this.obstacles = new Obstacles(position);
   }
-  restartIfInterrupted();
-  views?.settle();
-  check?.beforeCheckpoint();
-  const result = runWithCheckpoint(machine, method, attempt, check);
-  if (digest) digestChanges(digest, machine, undefined);
-  return result;
-}
 
-/** @param log `undefined` after a run with a checkpoint. */
-function digestChanges(digest: Digest, machine: RegisteredMachine, log: UndoLog | undefined): void {
-  const { instance, key } = machine;
-  // An entity with hooks is encoded after each command, and its store adds those bytes.
-  if (instance.snapshot || (key !== undefined && instance.restored)) return;
-  // The undo log cannot tell a write to a cache from a write to the state, and another replica may have no undo log.
-  if (machine.derived.names.size > 0) digestSample(digest, machine);
-  else if (log) log.addWritesTo(digest);
-  else digestFields(digest, machine);
-}
+  /** False if the command has failed before its instance was awake. */
+  get hasBegun(): boolean {
+    return this.#participant !== undefined;
+  }
 
-/** Runs a command again whose changes the undo log could not record. Costs two copies of the state. */
-function runWithCheckpoint<Result>(
-  machine: RegisteredMachine,
-  method: string,
-  attempt: () => Result,
-  check: TransactionCheck | undefined,
-): Result {
-  machine.onGrowth?.(Infinity);
-  const checkpoint = new Checkpoint(machine.instance);
-  const restoreHidden = checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
-  rethrowFault();
-  try {
-    const result = attempt();
-    check?.verify();
-    adoptState(machine, `${machine.name}.${method}`);
-    return result;
-  } catch (thrown) {
-    checkpoint.restore();
+  get machine(): RegisteredMachine {
+    return this.#participant!.machine;
+  }
+
+  get invocation(): Invocation {
+    return this.#invocation!;
+  }
+
+  /** Must precede all other steps. A call that was interrupted begins again, perhaps with another instance. */
+  begin(participant: Participant, invocation: Invocation): this {
+    this.#participant = participant;
+    this.#invocation = invocation;
+    this.obstacles.canRollBack = participant.machine.isTransactional;
+    return this;
+  }
+
+  /**
+   * Runs the method and all checks. If this throws, {@link rollBack} must follow, and otherwise {@link commit}.
+   *
+   * @param writes Receives the changes of the fields, for live queries.
+   */
+  prepare(writes?: WriteSet): void {
+    const { calls, features, ownSnapshots, views } = this.#group;
+    const { machine, position } = this;
+    const { name, observer } = this.invocation.method;
+    this.#checkAccess();
+    const copies = views.prepareChange(machine.id);
+    machine.pending.reset(machine.instance);
+    this.#meter = features.openMeter?.(this);
+    const observers = { digest: calls.digest.running, meter: this.#meter, views: copies, writes };
+    const run = (trace?: Trace): void => this.#changeFields(observers, trace);
+    observer?.started();
     try {
-      if (restoreHidden) withoutLimits(restoreHidden);
-    } catch {
-      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
-      checkpoint.restore();
-    }
-    throw thrown;
-  }
-}
-
-/**
- * Returns a function that restores what only the machine's own hooks can reach. Only that function throws.
- */
-function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
-  if (machine.instance.snapshot) {
-    const getState = memoizeOutcome(() => encodeMachineState(machine));
-    return () => resetMachineState(machine, getState());
-  }
-  return () => rebuildDerived(machine);
-}
-
-/** Passes the changes of a command to several observers. */
-export function combineObservers(...observers: readonly AccessObserver[]): AccessObserver {
-  return {
-    read() {},
-    write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
-    replace: (removed, added) => observers.forEach((observer) => observer.replace?.(removed, added)),
-    expose: (value) => observers.forEach((observer) => observer.expose(value)),
-  };
-}
-
-/** Calls `run` once and returns a function that repeats its result or error. */
-export function memoizeOutcome<Result>(run: () => Result): () => Result {
-  try {
-    const result = run();
-    return () => result;
-  } catch (thrown) {
-    return () => {
+      // Storing an object runs its getters, so the realm must last longer than the method.
+      runInRealm(findRealm(machine.instance), createFixedSources(position.time), () =>
+        features.commandVerifier ? features.commandVerifier.run(this, run) : run(),
+      );
+      this.#participant!.prepare?.(this.#command!);
+      ownSnapshots.verify(machine);
+    } catch (thrown) {
+      observer?.ended(true);
+      reportBug(machine, name, thrown);
       throw thrown;
+    }
+    observer?.ended(false);
+  }
+
+  /** Stores all changes. The caller publishes the events of the result. */
+  commit(): RunningCommand {
+    const command = this.#command!;
+    const digest = this.#group.calls.digest.running;
+    this.#meter?.commit(command);
+    this.#storeOutput(command);
+    if (digest) command.addOutputTo(digest);
+    this.#participant!.commit?.(command);
+    return command;
+  }
+
+  rollBack(): void {
+    // A machine without rollback keeps its changed fields, which may refer to the new rows and timers.
+    if (this.#command && !this.machine.isTransactional) this.#storeOutput(this.#command);
+    this.#command = undefined;
+    this.#participant!.rollBack?.();
+  }
+
+  /**
+   * Runs the method on the real state, lets `inspect` look at the changes, and undoes them.
+   *
+   * @returns `undefined` if the undo log cannot record the method.
+   * @throws What the access rule or the method throws.
+   */
+  rehearse<Result>(
+    observer: AccessObserver,
+    inspect: (command: RunningCommand, log: UndoLog) => Result,
+  ): Result | undefined {
+    const { machine } = this;
+    this.#checkAccess();
+    // A snapshot that is being written may still read this state, so it must observe these writes too.
+    const views = this.#group.views.prepareChange(machine.id);
+    const log = new UndoLog(machine, views ? combineObservers(observer, views) : observer);
+    let result: Result | undefined;
+    try {
+      log.run(() => {
+        result = inspect(this.#run(this.#createAttempt(machine, this.obstacles)), log);
+        throw REHEARSED;
+      });
+    } catch (thrown) {
+      if (thrown !== REHEARSED && !log.isAborted) throw thrown;
+    }
+    return log.isAborted ? undefined : result;
+  }
+
+  runOnCopy(copy: RegisteredMachine, trace?: Trace): RunningCommand {
+    const obstacles = new Obstacles(this.position);
+    obstacles.canRollBack = copy.isTransactional;
+    return this.#run(this.#createAttempt(copy, obstacles, trace));
+  }
+
+  #checkAccess(): void {
+    const { guard } = this.#group.features;
+    const { cause, message, principal } = this.position;
+    if (!guard || !principal) return;
+    const { machine } = this;
+    const { name } = this.invocation.method;
+    if (cause === 'client' && machine.key !== undefined) guard.checkCommand(machine, name, principal);
+    if (message?.isGuarded) guard.checkDelegated(machine, { kind: 'cmd', name }, principal);
+  }
+
+  /** Runs the method. If this throws, the fields are as before. */
+  #changeFields(observers: ChangeObservers, trace: Trace | undefined): void {
+    const { machine } = this;
+    const attempt = (): RunningCommand => {
+      this.#command = this.#createAttempt(machine, this.obstacles, trace);
+      try {
+        return this.#run(this.#command);
+      } catch (thrown) {
+        throw thrown === ABORTED || !machine.isTransactional
+          ? thrown
+          : detachError(this.#group.codec, thrown);
+      }
     };
+    if (machine.isTransactional) protectFields(machine, this.invocation.method.name, attempt, observers);
+    else attempt();
+  }
+
+  /** @param machine The instance of the transaction, or a copy of it. Both read the same rows. */
+  #createAttempt(machine: RegisteredMachine, obstacles: Obstacles, trace?: Trace): RunningCommand {
+    const { invocation, position } = this;
+    const group = this.#group;
+    const tables = group.tables.open(this.machine, obstacles);
+    return new RunningCommand({ group, position, obstacles, invocation, machine, tables, trace });
+  }
+
+  /** Runs the method, and then the checks whose errors the method must not be able to catch. */
+  #run(command: RunningCommand): RunningCommand {
+    const { invocation, machine, notifications, obstacles } = command;
+    command.run();
+    // A user above its quota must be able to destroy an entity, even if that notifies another.
+    if (!command.isDestroyed) obstacles.shortage ??= obstacles.debt;
+    const error = obstacles.findError();
+    if (error) throw error;
+    if (notifications.length > 0 && machine.isTransactional)
+      obstacles.demand(() => this.assertRoomForEvents(machine, invocation.method.name, notifications));
+    this.#participant!.inspect?.(command);
+    return command;
+  }
+
+  /**
+   * @param events Missing for a machine without rollback, which is checked before its method runs.
+   * @throws ShortageError If a receiver of events, such as a named subscription, has no room.
+   */
+  assertRoomForEvents(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
+    const { cause } = this.position;
+    if (isHook(cause)) return;
+    for (const sink of this.#group.features.sinks)
+      if (sink.isActive) sink.assertRoom(machine, method, events, cause !== 'client');
+  }
+
+  #storeOutput({ eventCount, requests, tables }: RunningCommand): void {
+    tables?.commit();
+    requests?.commit();
+    this.position.ordinals.next += eventCount;
   }
 }

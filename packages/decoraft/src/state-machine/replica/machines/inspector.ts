@@ -2,7 +2,7 @@ import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
 import type { OpenTables, TableOpener } from '../tables/open-tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
-import type { RunnableVersion } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
 
 export type InspectedTable = ReturnType<OpenTables['get']>;
 
@@ -19,7 +19,7 @@ export interface StateInspector {
 }
 
 export function createInspector(
-  machine: RunnableVersion,
+  machine: RegisteredMachine,
   instances: Instances,
   tables: TableOpener,
 ): StateInspector {

@@ -1,19 +1,26 @@
 import type { MachineDecoder } from '../../state/machine-decoder.js';
-import type { BoundOperation, CommandMethod } from '../calls/operation.js';
-import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
+import type { Invocation, RunningCommand } from '../calls/running-command.js';
 import type { PausableWork } from '../pausable.js';
 import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
-import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
+import type { ActivatedOperations } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
 import type { TimerStore } from '../timers.js';
 import type { Usage } from '../shortage.js';
 
-/** Runs a method on its instance, as a transaction. Throws what the method throws. */
-export type Execute = (
-  method: CommandMethod,
-  args: Uint8Array,
-  position: CommandPosition,
-) => CommandExecution;
+/** The instance that a `Transaction` changes, with the steps that its store adds to each phase. */
+export interface Participant {
+  readonly machine: RegisteredMachine;
+  /** Follows each run of the method, also on a copy, while the fields can still be undone. May throw. */
+  inspect?(command: RunningCommand): void;
+  /** Checks the final fields. If this throws, {@link rollBack} must restore them. */
+  prepare?(command: RunningCommand): void;
+  commit?(command: RunningCommand): void;
+  rollBack?(): void;
+}
+
+/** The members of a `Transaction` that exist before its instance is awake. */
+export type NewTransaction = Pick<RunningCommand, 'obstacles' | 'position'>;
 
 /** The keys of a machine that has one instance per key. */
 export interface InstanceKeys {
@@ -21,7 +28,7 @@ export interface InstanceKeys {
   /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
   exists(key: unknown): boolean;
   /** Returns a copy of an instance, whose changes have no effect. */
-  copy(key: string): RunnableVersion;
+  copy(key: string): RegisteredMachine;
   /** See `LIST_KEYS`. */
   readonly listKeys: (prefix: string, after: string) => readonly string[];
   /** Returns the estimated size of an instance's state. */
@@ -41,11 +48,12 @@ export interface Instances {
   /** Set if the first argument of every call is a key. */
   readonly keys?: InstanceKeys;
   /** Returns an instance for work outside of the log. Valid until the next call. */
-  read(key: unknown): RunnableVersion;
-  /** Runs a command on its instance, and keeps the changes. */
-  run(bound: BoundOperation, args: Uint8Array, position: CommandPosition, execute: Execute): CommandExecution;
-  /** Like {@link run}, for a hook. */
-  change(key: unknown, execute: Execute, ...command: Parameters<Execute>): CommandExecution;
+  read(key: unknown): RegisteredMachine;
+  /**
+   * Does the work before a command that every replica must do, even one that then skips the call. Returns the function
+   * that wakes the instance, which may run the user's code, and so belongs within the call.
+   */
+  prepareChange(invocation: Invocation, transaction: NewTransaction): () => Participant;
   /**
    * Calls `release` for the instances that may hold items of an ended session, about `limit` items in all.
    *
@@ -65,7 +73,7 @@ export interface Instances {
    * @param stored `undefined` for the initial state.
    * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
    */
-  decode(version: RunnableVersion, table?: ActivatedOperations, stored?: MachineDecoder): () => void;
+  decode(version: RegisteredMachine, table?: ActivatedOperations, stored?: MachineDecoder): () => void;
   /** Called when the whole replica is restored. */
   restored?(): void;
   /** Called when the machine has left a discarded evaluation of its code. */

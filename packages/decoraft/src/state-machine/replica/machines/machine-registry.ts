@@ -12,11 +12,11 @@ import { getFormerNames } from '../../api/renamed.js';
 import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { TableOpener } from '../tables/open-tables.js';
-import type { Receiver } from '../timer-scheduler.js';
+import type { Receiver } from '../calls/requests.js';
 import { findDefinition } from './definition.js';
 import { createInspector, type StateInspector } from './inspector.js';
 import type { InstanceKeys, Instances } from './instances.js';
-import { type ActivatedOperations, ActivatedVersions, type RunnableVersion } from './machine-versions.js';
+import { type ActivatedOperations, ActivatedVersions } from './machine-versions.js';
 import { createUnregisteredError } from './mismatches.js';
 import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from './registration.js';
 import { createReleasedInstance } from './released-instance.js';
@@ -123,7 +123,7 @@ export class MachineRegistry {
   }
 
   /** See `VersionedMachine.select`. */
-  select(table: ActivatedOperations): RunnableVersion {
+  select(table: ActivatedOperations): RegisteredMachine {
     const selected = this.#machines.get(table.activated.machine)?.select(table);
     if (selected) return selected;
     throw createUnregisteredError(table);
@@ -199,7 +199,7 @@ export class MachineRegistry {
   }
 
   /** The machines that have state, sorted by ID: the order is the same on every replica. */
-  active(): readonly RunnableVersion[] {
+  active(): readonly RegisteredMachine[] {
     return this.activations.all.map(({ machine }) => this.#machines.get(machine)!.active);
   }
 

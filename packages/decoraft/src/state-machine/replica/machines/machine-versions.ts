@@ -10,7 +10,6 @@ import {
   type Rollback,
   SEMANTICS_MACHINE,
 } from '../../../protocol/index.js';
-import type { MachineTimerScheduler } from '../timer-scheduler.js';
 import { type CallTable, indexOperations, type RegisteredMachine } from './registration.js';
 import { FIRST_SEMANTICS, getSemantics, type Semantics } from '../../semantics/versions.js';
 
@@ -124,11 +123,6 @@ export class ActivatedVersions {
     this.#semantics = getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version);
     this.revision += 1;
   }
-}
-
-/** One class of a machine, ready to run commands. */
-export interface RunnableVersion extends RegisteredMachine {
-  readonly timers: MachineTimerScheduler;
 }
 
 /** Returns the names of all fields, including those that do not exist before a command assigns them. */

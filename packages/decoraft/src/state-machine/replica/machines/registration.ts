@@ -30,6 +30,7 @@ import {
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
 import { hideTables, listTables } from '../../state/table-fields.js';
+import type { TimerStore } from '../timers.js';
 import { getArguments, getOperations } from './definition.js';
 import { runsWithoutRollback } from './without-rollback.js';
 
@@ -54,6 +55,8 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowt
   /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
   readonly entityOptions: Required<EntityOptions> | undefined;
   readonly key: string | undefined;
+  /** Holds the timers of an entity. The group holds those of single machines. */
+  readonly timerStore: TimerStore | undefined;
   /** See `OperationTable.version`. */
   readonly version: number;
   /** The generated operation table, with the names of the state fields. */
@@ -91,6 +94,7 @@ export function copyMachine<Changes extends object>(
     instance: machine.instance,
     entityOptions: machine.entityOptions,
     key: machine.key,
+    timerStore: machine.timerStore,
     version: machine.version,
     table: machine.table,
     operations: machine.operations,
@@ -156,6 +160,7 @@ export function validateMachine(
     id: machineId(formerNames[0] ?? name),
     entityOptions,
     key: undefined,
+    timerStore: undefined,
     version: table.version ?? 1,
     table: {
       ...table,

@@ -15,7 +15,7 @@ import { encodeDiscarded } from './own-snapshots.js';
 export interface ReloadOptions {
   /** Whether the new instance takes the state of the old one. Otherwise it has the initial state. */
   readonly keepsState: boolean;
-  /** See `CommandRunner.bindEvents`. */
+  /** See `calls/run-command.ts`. */
   readonly bindEvents: (machine: RegisteredMachine) => void;
 }
 

@@ -3,17 +3,18 @@ import type { DecodedState } from '../../state/machine-decoder.js';
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { Instances } from './instances.js';
-import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
+import { type ActivatedOperations, getPendingFields } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
 
 /** A machine with one instance, which stays in the heap. */
 export function createSingleInstance(
-  machine: { readonly active: RunnableVersion },
+  machine: { readonly active: RegisteredMachine },
   views: MachineViews,
 ): Instances {
+  const wake = () => ({ machine: machine.active });
   return {
     read: () => machine.active,
-    run: (bound, args, position, execute) => execute(bound, args, position),
-    change: (_key, execute, ...command) => execute(...command),
+    prepareChange: () => wake,
     *endSession(_ended, limit, release) {
       return machine.active.instance.sessionEnded !== undefined && (yield* release(limit));
     },
@@ -39,7 +40,7 @@ export function createSingleInstance(
  * stored value would be reset.
  */
 function assertNoFieldsLost(
-  runnable: RunnableVersion,
+  runnable: RegisteredMachine,
   table: ActivatedOperations | undefined,
   decoded: DecodedState,
 ): void {

@@ -32,12 +32,7 @@ import {
   getDefinition,
   type MachineClass,
 } from './definition.js';
-import {
-  type ActivatedOperations,
-  getPendingFields,
-  listFields,
-  type RunnableVersion,
-} from './machine-versions.js';
+import { type ActivatedOperations, getPendingFields, listFields } from './machine-versions.js';
 import { createStep, type EncodeState, takeState } from './migration.js';
 import {
   createMismatch,
@@ -72,9 +67,9 @@ export interface Project {
 }
 
 export interface VersionedMachineOptions {
-  /** See `CommandRunner.connect`. */
-  readonly connect: (machine: RegisteredMachine) => RunnableVersion;
-  /** See `CommandRunner.bindEvents`. */
+  /** Returns a copy that reports its bugs, and can notify events. */
+  readonly connect: (machine: RegisteredMachine) => RegisteredMachine;
+  /** See `calls/run-command.ts`. */
   readonly bindEvents: (machine: RegisteredMachine) => void;
   readonly project: Project | undefined;
 }
@@ -90,15 +85,15 @@ export class VersionedMachine {
   /** The name whose hash is the ID. */
   readonly firstName: string;
   /** The bundle of the class that was registered. */
-  readonly newest: RunnableVersion;
+  readonly newest: RegisteredMachine;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
-  readonly #loaded: RunnableVersion[];
+  readonly #loaded: RegisteredMachine[];
   /** The steps that lead to each class, by their start. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
   /** The first prototypes of the classes that {@link findCode} has returned. */
   readonly #pinned = new Set<object>();
-  #active: RunnableVersion;
+  #active: RegisteredMachine;
 
   constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
     this.#options = options;
@@ -111,7 +106,7 @@ export class VersionedMachine {
   }
 
   /** The class that holds the group's state; the newest until the group has activated one. */
-  get active(): RunnableVersion {
+  get active(): RegisteredMachine {
     return this.#active;
   }
 
@@ -128,7 +123,7 @@ export class VersionedMachine {
    *
    * @throws DecoraftError `SchemaMismatch`, also if the later switch to the newest class would lose data.
    */
-  select(table: ActivatedOperations): RunnableVersion {
+  select(table: ActivatedOperations): RegisteredMachine {
     const { ignoredFields = [] } = table.activated.rollback ?? {};
     const isNewer = table.activated.version > this.newest.version;
     for (const type of isNewer ? [] : this.#listClasses(table.code)) {
@@ -159,7 +154,7 @@ export class VersionedMachine {
    *
    * @param table Fields of the class that are not in it become pending, the others part of the state.
    */
-  become(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
+  become(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
     updatePendingFields(runnable, table);
     forgetTestedState(this.#active);
     this.#active = runnable;
@@ -170,7 +165,7 @@ export class VersionedMachine {
    *
    * @throws DecoraftError Like {@link takeState} and the hooks of the class; the active one is unchanged then.
    */
-  switchTo(runnable: RunnableVersion, table: ActivatedOperations, encode?: EncodeState): void {
+  switchTo(runnable: RegisteredMachine, table: ActivatedOperations, encode?: EncodeState): void {
     const before = this.#active;
     if (before === runnable) return this.become(runnable, table);
     updatePendingFields(runnable, table);
@@ -189,7 +184,7 @@ export class VersionedMachine {
    *
    * @throws DecoraftError Like the hooks of the class.
    */
-  restart(runnable: RunnableVersion, table: ActivatedOperations): void {
+  restart(runnable: RegisteredMachine, table: ActivatedOperations): void {
     updatePendingFields(runnable, table);
     resetMachineState(runnable, runnable.initial);
     forgetTestedState(this.#active);
@@ -254,7 +249,7 @@ export class VersionedMachine {
   #instantiate(
     type: MachineClass,
     { arguments: recorded = [], names }: Pick<OperationTable, 'arguments' | 'names'>,
-  ): RunnableVersion {
+  ): RegisteredMachine {
     const known = this.#loaded.find(
       ({ instance, table }) =>
         getFirstPrototype(instance.constructor) === getFirstPrototype(type) &&
@@ -294,7 +289,7 @@ export class VersionedMachine {
   }
 }
 
-function updatePendingFields(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
+function updatePendingFields(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
   const { initial, instance, pending } = runnable;
   // Left by a switch that has failed.
   initialRows.delete(instance);

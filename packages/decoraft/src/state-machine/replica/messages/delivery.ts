@@ -73,7 +73,7 @@ export type DeliveryFailure =
       readonly kind: 'no-room';
       readonly error: MessageError;
       readonly shortage: Shortage;
-      /** See `CommandPosition.nextPayer`. */
+      /** See `Obstacles.nextPayer`. */
       readonly nextPayer?: string | undefined;
     }
   /** The call is invalid, or the method has thrown. */

@@ -6,7 +6,7 @@ import { getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { Draft } from './draft.js';
 import { type Command, OpenTable, type Write } from './table-methods.js';
-import type { Demand, OpenTables } from './open-tables.js';
+import type { OpenTables, Writer } from './open-tables.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
@@ -24,21 +24,25 @@ export class CallTables implements OpenTables {
   /** The tables that the call has used, by the names of their fields. */
   readonly #tables = new Map<string, OpenTable>();
   #draft: Draft | undefined;
-  /** Set by {@link attempt}. Without it, the tables refuse writes. */
-  #command: Command | undefined;
-  #writes: Write[] = [];
+  /** Without it, the tables refuse writes. */
+  readonly #command: Command | undefined;
+  readonly #writes: Write[] = [];
+  #bytesBefore = 0;
   #writtenBytes = 0;
 
-  constructor(store: TableStore, machine: RegisteredMachine, listener?: RowListener) {
+  constructor(store: TableStore, machine: RegisteredMachine, writer?: Writer, listener?: RowListener) {
     this.#store = store;
     this.#machine = machine;
     this.#listener = listener;
+    this.#command = writer && { writer, admitWrite: (write, bytes) => this.#admitWrite(write, bytes) };
   }
 
   get bytes(): number {
-    let bytes = 0;
-    for (const head of this.#getDraft().heads.values()) bytes += head.bytes;
-    return bytes;
+    return this.#getDraft().bytes;
+  }
+
+  get addedBytes(): number {
+    return this.#draft ? this.#draft.bytes - this.#bytesBefore : 0;
   }
 
   get writes(): unknown {
@@ -59,25 +63,11 @@ export class CallTables implements OpenTables {
     return table;
   }
 
-  /** Runs the user's code. Meanwhile, the table fields of `instance`, and no others, use these tables. */
   run<Result>(instance: object, work: () => Result): Result {
     return withTables((field) => {
       const name = this.#machine.tables.find((each) => getTable(instance, each) === field);
       return name === undefined ? undefined : this.get(name);
     }, work);
-  }
-
-  attempt<Result>(instance: object, demand: Demand, command: () => Result): Result {
-    this.#draft = undefined;
-    this.#tables.clear();
-    this.#writes = [];
-    this.#writtenBytes = 0;
-    this.#command = { demand, admitWrite: (write, bytes) => this.#admitWrite(write, bytes) };
-    return this.run(instance, command);
-  }
-
-  reopen(): OpenTables {
-    return new CallTables(this.#store, this.#machine);
   }
 
   commit(): void {
@@ -106,6 +96,7 @@ export class CallTables implements OpenTables {
       const table = new TableRows(draft, name);
       for (const row of rows) table.put(row);
     }
+    this.#bytesBefore = draft.bytes;
     return draft;
   }
 

@@ -49,6 +49,13 @@ export class Draft {
     return this.#directory.heads;
   }
 
+  /** The size of all rows, as quotas count it. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const head of this.heads.values()) bytes += head.bytes;
+    return bytes;
+  }
+
   /** Creates the head of a table that receives its first row. Without older rows, all its indexes are built. */
   addHead(table: string): TableHead {
     const indexes = this.#listIndexes(table);

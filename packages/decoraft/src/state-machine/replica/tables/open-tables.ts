@@ -2,12 +2,15 @@
 import type { AnyTable } from '../../api/table.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
-/** Runs a check whose error is transient: see `calls/transient-errors.ts`. */
-export type Demand = (check: () => void) => void;
+/** The command that may write to the tables. */
+export interface Writer {
+  /** Runs a check whose error is transient: see `calls/obstacles.ts`. */
+  demand(check: () => void): void;
+}
 
 export interface TableOpener {
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine): OpenTables | undefined;
+  open(machine: RegisteredMachine, writer?: Writer): OpenTables | undefined;
 }
 
 /**
@@ -17,21 +20,21 @@ export interface TableOpener {
 export interface OpenTables {
   /** The size of all rows of the instance, as quotas count it. Includes the changes. */
   readonly bytes: number;
+  /** The part of {@link bytes} that the changes have added; negative if they have freed more. */
+  readonly addedBytes: number;
   /**
-   * The writes of the last {@link attempt}, as plain data. The check for nondeterminism runs a command twice, and
+   * The writes, as plain data. The check for nondeterminism runs a command twice, and
    * compares these values.
    */
   readonly writes: unknown;
   /** Returns the table in the field with this name. */
   get(name: string): AnyTable & { readonly bytes: number };
   /**
-   * Discards all earlier changes, and runs a command that may write to the tables.
+   * Runs the user's code. Meanwhile, the table fields of `instance`, and no others, use these tables.
    *
-   * @param instance The object whose table fields the command uses: the machine, or a copy of it.
+   * @param instance The machine, or a copy of it.
    */
-  attempt<Result>(instance: object, demand: Demand, command: () => Result): Result;
-  /** Returns a new object for the same tables, without the changes of this one. */
-  reopen(): OpenTables;
+  run<Result>(instance: object, work: () => Result): Result;
   /** Stores the changes. */
   commit(): void;
 }

@@ -9,7 +9,7 @@ import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { type EncodedRow, encodeRow } from '../../state/table-fields.js';
 import { toTablePrefix } from './layout.js';
-import type { Demand } from './open-tables.js';
+import type { Writer } from './open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
 import { rewriteRows } from './rewrite.js';
@@ -23,7 +23,7 @@ export interface Write extends Partial<EncodedRow> {
 
 /** The running command, as its tables see it. */
 export interface Command {
-  readonly demand: Demand;
+  readonly writer: Writer;
   /** Records a write before it is made. @throws DecoraftError `InvalidArgument` above the limits of a command. */
   admitWrite(write: Write, bytes: number): void;
 }
@@ -99,7 +99,7 @@ export class OpenTable implements AnyTable {
   index(name: string): TableIndex<OrderedKey, unknown> {
     const order = new IndexOrder(this.#rows, name, (place) => {
       // Through `demand`, a timer or message waits for the index instead of failing.
-      if (this.#command) this.#command.demand(() => this.#assertBuilt(name, place));
+      if (this.#command) this.#command.writer.demand(() => this.#assertBuilt(name, place));
       else this.#assertBuilt(name, place);
     });
     return {

@@ -46,6 +46,7 @@ import type { ReplicaSnapshotHeader } from '../snapshot/replica-snapshot.js';
 import type { Section, SectionData } from '../snapshot/sections.js';
 import { CallTables, type RowListener } from './call-tables.js';
 import { Draft } from './draft.js';
+import type { Writer } from './open-tables.js';
 import { continueSweep } from './rewrite.js';
 import {
   createSummary,
@@ -111,9 +112,9 @@ export class TableStores {
   }
 
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine): CallTables | undefined {
+  open(machine: RegisteredMachine, writer?: Writer): CallTables | undefined {
     if (machine.tables.length === 0) return undefined;
-    return new CallTables(this.getStore(machine.id), machine, this.beforeRowChange);
+    return new CallTables(this.getStore(machine.id), machine, writer, this.beforeRowChange);
   }
 
   /** Runs a query or an access rule, which may read the tables of its instance. */

@@ -5,7 +5,7 @@ import {
   type LoggedPrincipal,
   NO_BYTES,
   withoutQuotas,
-} from '../../base/index.js';
+} from '../../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -15,17 +15,16 @@ import {
   type OperationId,
   operationId,
   type TimerId,
-} from '../../protocol/index.js';
-import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
-import type { Digest } from '../state/digest.js';
-import { attribute, type Requester } from './attribution.js';
-import type { CommandPosition, CommandRun } from './calls/running-command.js';
-import { demand, noteShortage } from './calls/transient-errors.js';
-import type { Sending } from './debts.js';
-import { type Address, type Delivery, type NewMessage, weighCall } from './messages/delivery.js';
-import type { CallTable, RegisteredMachine } from './machines/registration.js';
-import type { Timer, Timers, TimerStore } from './timers.js';
-import type { QuotaNeed, Shortage } from './shortage.js';
+} from '../../../protocol/index.js';
+import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
+import type { Digest } from '../../state/digest.js';
+import { attribute, type Requester } from '../attribution.js';
+import type { Claimant, Obstacles } from './obstacles.js';
+import type { Sending } from '../debts.js';
+import { type Address, type Delivery, type NewMessage, weighCall } from '../messages/delivery.js';
+import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+import type { Timer, Timers, TimerStore } from '../timers.js';
+import type { QuotaNeed, Shortage } from '../shortage.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
@@ -37,40 +36,48 @@ export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
 export interface SchedulingGroup {
   readonly timers: Timers;
   readonly codec: ValueCodec;
-  /** Returns the activated operations of a machine, if any. They validate the arguments. */
-  readonly findActivated: (machine: MachineId) => CallTable | undefined;
-  /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
-  readonly getReceiver: (name: string) => Receiver;
-  /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
-  readonly assertNotRemoved: (name: string) => void;
+  readonly machines: {
+    /** Returns the activated operations of a machine, if any. They validate the arguments. */
+    findTable(machine: MachineId): CallTable | undefined;
+    /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
+    getReceiver(name: string): Receiver;
+    /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
+    assertNameNotRemoved(name: string): void;
+  };
   readonly messages: Delivery;
   /** See `GroupLedger`. */
   readonly quotas: {
     findShortage(
-      command: CommandPosition,
+      command: Claimant,
       holding: QuotaNeed['holding'],
       added: number,
       store?: TimerStore,
     ): Shortage | undefined;
-    findDebt(command: CommandPosition, sending: Sending): Shortage | undefined;
+    findDebt(command: Claimant, sending: Sending): Shortage | undefined;
   };
-  /** Returns the command that is running. */
-  readonly getRun: () => CommandRun;
-  /** Returns the owner that the running command has declared so far. */
-  readonly getNewOwner: () => string | undefined;
+}
+
+/** The members of `RunningCommand` that its requests use. */
+interface RequestingCommand {
+  readonly group: SchedulingGroup;
+  readonly machine: RegisteredMachine;
+  readonly obstacles: Obstacles;
+  readonly newOwner: string | undefined;
+  readonly trace: { noteRequest(request: object): void } | undefined;
 }
 
 /**
- * Collects the timers and messages of one machine or entity, and validates their arguments at run time. Requests
- * take effect at {@link commit}.
+ * Collects the timers and messages of one running command, and validates their arguments. They only take effect at
+ * {@link commit}, so a rollback just drops this object.
  */
-export class MachineTimerScheduler implements TimerScheduler, Requester {
+export class Requests implements TimerScheduler, Requester {
+  readonly #command: RequestingCommand;
   readonly #machine: RegisteredMachine;
   readonly #group: SchedulingGroup;
   readonly #own: TimerStore;
   /** The timers that the running command has scheduled, in order. */
-  #added: Omit<Timer, 'id'>[] = [];
-  #messages: NewMessage[] = [];
+  readonly #added: Omit<Timer, 'id'>[] = [];
+  readonly #messages: NewMessage[] = [];
   #messageBytes = 0;
   /** The weights that the running command adds to the holdings of its user. */
   #timerWeight = 0;
@@ -78,15 +85,16 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
   #cancelledWeight = 0;
   #cancelled: Set<TimerId> | undefined;
 
-  /** @param own Holds the timers of an entity. */
-  constructor(machine: RegisteredMachine, group: SchedulingGroup, own: TimerStore = group.timers) {
+  constructor(command: RequestingCommand) {
+    const { group, machine } = command;
+    this.#command = command;
     this.#machine = machine;
     this.#group = group;
-    this.#own = own;
+    this.#own = machine.timerStore ?? group.timers;
   }
 
   get declaredOwner(): string | undefined {
-    return this.#group.getNewOwner() ?? this.#own.declaredOwner;
+    return this.#command.newOwner ?? this.#own.declaredOwner;
   }
 
   isOnlyUsedBy(user: string): boolean {
@@ -99,7 +107,9 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
 
   /** A message has no ID: the result is 0. */
   schedule(nowMs: number, request: RequestedTimer): TimerId {
-    const { delayMs, isReserved = false, to } = request;
+    const { args, delayMs, isReserved = false, method, to } = request;
+    const { obstacles, trace } = this.#command;
+    trace?.noteRequest({ schedule: method, delayMs, args, ...to });
     if (!Number.isFinite(delayMs) || delayMs < 0) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -110,37 +120,38 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
       this.#send(to, request);
       return 0 as TimerId;
     }
-    const run = this.#group.getRun();
     const { id, key } = this.#machine;
-    const position = getPosition(run, request);
-    const attributed = attribute(position, this, request);
+    const claimant = getClaimant(obstacles, request);
+    const attributed = attribute(claimant, this, request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
     const principal = isReserved ? withoutQuotas(attributed) : attributed;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
-    noteShortage(run, this.#own.findShortage(uncommitted, position.cause, isReserved ? id : undefined));
-    if (principal?.quotas) this.#chargeTimer(position, principal, weighCall(call));
+    obstacles.noteShortage(this.#own.findShortage(uncommitted, claimant.cause, isReserved ? id : undefined));
+    if (principal?.quotas) this.#chargeTimer(claimant, principal, weighCall(call));
     this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
   }
 
-  #chargeTimer(position: CommandPosition, payer: LoggedPrincipal, addedWeight: number): void {
-    const { getRun, quotas } = this.#group;
-    const run = getRun();
-    const hasOtherPayer = payer.id !== position.principal?.id;
-    const claim = hasOtherPayer ? { ...position, principal: payer } : position;
+  #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
+    const { quotas } = this.#group;
+    const { obstacles } = this.#command;
+    const hasOtherPayer = payer.id !== claimant.principal?.id;
+    const claim = hasOtherPayer ? { ...claimant, principal: payer } : claimant;
     // A cancelled timer only makes room in the quota that has paid for it.
     const weight = this.#timerWeight + addedWeight - (hasOtherPayer ? 0 : this.#cancelledWeight);
     const place = this.#machine.key === undefined ? 'machineTimers' : 'entityTimers';
     const shortage =
       quotas.findShortage(claim, 'timers', weight) ?? quotas.findShortage(claim, place, weight, this.#own);
-    if (hasOtherPayer) run.position.nextPayer = shortage ? undefined : payer.id;
-    noteShortage(run, shortage);
+    if (hasOtherPayer) obstacles.nextPayer = shortage ? undefined : payer.id;
+    obstacles.noteShortage(shortage);
     this.#timerWeight += addedWeight;
   }
 
   cancel(id: TimerId): boolean {
-    const { getRun, messages } = this.#group;
+    const { messages } = this.#group;
+    const { obstacles, trace } = this.#command;
+    trace?.noteRequest({ cancel: id });
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
       this.#added[id - this.#own.getNextId(this.#machine.id)] ??
@@ -148,7 +159,7 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
       messages.findTimer(this.#address, id);
     if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
-    if (getUser(timer.principal) === getUser(getRun().position.principal))
+    if (getUser(timer.principal) === getUser(obstacles.claimant.principal))
       this.#cancelledWeight += weighCall(timer);
     return true;
   }
@@ -162,7 +173,7 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
 
   /** The messages that the running command has sent. */
   get messages(): readonly NewMessage[] {
-    return [...this.#messages];
+    return this.#messages;
   }
 
   /** Adds the timers, cancellations and messages of the running command to a digest. */
@@ -183,18 +194,6 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
       if (!this.#own.cancel(this.#machine.id, id)) messages.cancelTimers(this.#address, id);
     });
     if (this.#messages.length > 0) messages.send(this.#messages, this.#address);
-    this.discard();
-  }
-
-  discard(): void {
-    if (this.#added.length + this.#messages.length === 0 && !this.#cancelled) return;
-    this.#added = [];
-    this.#messages = [];
-    this.#messageBytes = 0;
-    this.#timerWeight = 0;
-    this.#messageWeight = 0;
-    this.#cancelledWeight = 0;
-    this.#cancelled = undefined;
   }
 
   get #address(): Address {
@@ -202,15 +201,15 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
   }
 
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
-    const { getReceiver, getRun, messages, quotas } = this.#group;
-    const run = getRun();
+    const { machines, messages, quotas } = this.#group;
+    const { obstacles } = this.#command;
     // This error is not transient: a letter that waited for a removed machine would block its mailbox.
-    this.#group.assertNotRemoved(machine);
-    const receiver = demand(run, () => getReceiver(machine));
-    const position = getPosition(run, request);
+    machines.assertNameNotRemoved(machine);
+    const receiver = obstacles.demand(() => machines.getReceiver(machine));
+    const claimant = getClaimant(obstacles, request);
     const message = Object.assign(this.#createCall(receiver, key, request), {
       key,
-      principal: attribute(position, this, request),
+      principal: attribute(claimant, this, request),
       reply:
         request.reply &&
         Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address, {
@@ -220,17 +219,17 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
     });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
     const weight = this.#messageWeight + weighCall(message);
-    noteShortage(run, messages.findShortage(message, uncommitted, position.cause, this.#address));
-    noteShortage(run, quotas.findShortage(position, 'messages', weight));
-    if (position.principal?.quotas && run.machine.isTransactional)
-      run.position.debt ??= quotas.findDebt(position, {
+    obstacles.noteShortage(messages.findShortage(message, uncommitted, claimant.cause, this.#address));
+    obstacles.noteShortage(quotas.findShortage(claimant, 'messages', weight));
+    if (claimant.principal?.quotas && obstacles.canRollBack)
+      obstacles.debt ??= quotas.findDebt(claimant, {
         argumentBytes: message.args.length,
         totalWeight: weight,
         addsData: receiver.addsData?.get(request.method),
       });
     this.#messageWeight = weight;
     // After a shortage, the command only continues to be measured, so its arguments need not take memory.
-    this.#messages.push(run.position.shortage ? { ...message, args: NO_BYTES } : message);
+    this.#messages.push(obstacles.shortage ? { ...message, args: NO_BYTES } : message);
     this.#messageBytes = uncommitted.bytes;
   }
 
@@ -246,7 +245,7 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
     };
     if (receiver.entityOptions) checkEntityKey(name, key);
     else if (key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
-    const table = this.#group.findActivated(machine) ?? receiver;
+    const table = this.#group.machines.findTable(machine) ?? receiver;
     // The ID comes from the code of the caller: the receiver may have another name in each build.
     const id = to ? operationId(to.firstName) : findCommand(receiver, method)?.id;
     const missing = (): never => refuse(`machine ${name} has no @cmd ${method}`);
@@ -254,7 +253,7 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
     const operation =
       table.operations.get(id ?? missing()) ??
       findCommand(table, method) ??
-      demand(this.#group.getRun(), missing);
+      this.#command.obstacles.demand(missing);
     if (operation.kind !== 'cmd') missing();
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];
@@ -271,9 +270,12 @@ export class MachineTimerScheduler implements TimerScheduler, Requester {
   }
 }
 
-/** Returns the position whose principal and cause count for a request. A workflow may name another principal. */
-function getPosition({ position }: CommandRun, { onBehalfOf: principal }: RequestedTimer): CommandPosition {
-  return principal ? { ...position, principal, cause: 'message' } : position;
+/** Returns the principal and the cause that count for a request. A workflow may name another principal. */
+function getClaimant(
+  { claimant }: Obstacles,
+  { onBehalfOf: principal }: RequestedTimer,
+): Obstacles['claimant'] {
+  return principal ? { ...claimant, principal, cause: 'message' } : claimant;
 }
 
 function findCommand({ operations }: CallTable, name: string): Operation | undefined {
