@@ -129,6 +129,16 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'realm',
     'api',
     'state semantics',
+    'replica/common',
+    'replica/sessions',
+    'replica/timers',
+    'replica/machines',
+    'replica/events',
+    'replica/execution',
+    'replica/registry',
+    'replica/tables replica/indexes',
+    'replica/messages',
+    'replica/calls replica/snapshot',
     'replica',
     'features/access features/keys features/entities features/operator features/pauses features/removal features/rollback',
     'features/checks features/named features/repair features/space features/split features/workflows',
@@ -346,7 +356,7 @@ describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
 
 describe('the interface Feature', () => {
   it('has only optional members', () => {
-    const seams = readFileSync(join(getDirectory('state-machine'), 'replica/seams.ts'), 'utf8');
+    const seams = readFileSync(join(getDirectory('state-machine'), 'replica/registry/seams.ts'), 'utf8');
     const [body = ''] = /^export interface Feature \{$.*?^\}$/ms.exec(seams) ?? [];
     const members = Array.from(body.matchAll(/^ {2}(?:readonly )?(\w+\??)/gm), ([, name = '']) => name);
     expect(members).toContain('entries?');

@@ -45,7 +45,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'room: a letter waits for itself',
     test: 'test/messages/room.test.ts',
-    file: `${MACHINE}/replica/group-ledger.ts`,
+    file: `${MACHINE}/replica/messages/group-ledger.ts`,
     find: 'held: held - freed',
     replace: 'held',
   },
@@ -74,7 +74,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: a user may take all of a shared limit',
     test: 'test/security/ledger.test.ts',
-    file: `${MACHINE}/replica/group-ledger.ts`,
+    file: `${MACHINE}/replica/messages/group-ledger.ts`,
     find: 'const shared = needsShare ?',
     replace: 'const shared = false ?',
   },

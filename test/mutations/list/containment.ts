@@ -88,7 +88,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a snapshot lacks the calls whose verdicts follow it',
-    file: `${STATE_MACHINE}/replica/calls/user-calls.ts`,
+    file: `${STATE_MACHINE}/replica/execution/user-calls.ts`,
     find: '(this.#failed = failed)',
     replace: '(this.#failed = [])',
     test,

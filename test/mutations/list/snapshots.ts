@@ -140,7 +140,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a switch needs the old snapshot',
-    file: 'packages/decoraft/src/state-machine/replica/machines/upgrades.ts',
+    file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',
     find: 'index, encodeWithClass)',
     replace: 'index)',
     test: 'test/releases/own-snapshot.slow.test.ts',

@@ -8,7 +8,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a nearly full node turns the message of a user into a dead letter',
     test: 'test/space/users.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
     find: '{ ...need, room: null }',
     replace: 'need',
   },
@@ -22,7 +22,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a low limit on messages stops the run of a user',
     test: 'test/space/users.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
     find: 'return mustFinish ?',
     replace: 'return false ?',
   },
@@ -65,7 +65,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'debts: other parts ignore them',
     test: 'test/security/backlogs.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
     find: 'return remote > toAllowance(need)',
     replace: 'return remote < 0',
   },
@@ -93,7 +93,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'two parts that are full for a user wait for each other',
     test: 'test/security/backlogs.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
     find: 'if (claim.isReplacement && (debts || ownership.hasNeighbours)) return undefined;',
     replace: '',
   },

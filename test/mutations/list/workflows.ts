@@ -29,7 +29,7 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a run continues on the newest release',
     focus: 'pins',
-    file: `${SOURCES}/state-machine/replica/machines/pinned-code.ts`,
+    file: `${SOURCES}/state-machine/replica/registry/pinned-code.ts`,
     find: 'machine.findCode(part, pin)',
     replace: 'machine.active.instance.constructor',
   },

@@ -37,7 +37,7 @@ export interface UserRoom {
   readonly diskBytes?: number;
 }
 
-/** The origin of a timer, message or run: see `state-machine/replica/attribution.ts`. */
+/** The origin of a timer, message or run: see `state-machine/replica/timers/attribution.ts`. */
 export interface Attribution {
   /** The ID that acts, if it is not the ID that pays. A reserved ID acts without roles. */
   readonly actor?: string | undefined;

@@ -13,7 +13,7 @@ import {
   type SubscriptionId,
 } from '../../src/protocol/index.js';
 import type { Replica } from '../../src/state-machine/index.js';
-import type { Session } from '../../src/state-machine/replica/sessions.js';
+import type { Session } from '../../src/state-machine/replica/sessions/sessions.js';
 import type { TopicSnapshot } from '../../src/state-machine/replica/events/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { SessionId } from '../../src/protocol/index.js';
-import { SessionTickets } from '../../src/state-machine/replica/session-tickets.js';
+import { SessionTickets } from '../../src/state-machine/replica/sessions/session-tickets.js';
 import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 
 const opening = (issuedAtMs: number) =>

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import type { MachineId, OperationId, TimerId } from '../../src/protocol/index.js';
-import { AgreedLimits } from '../../src/state-machine/replica/sessions.js';
-import { type Timer, Timers } from '../../src/state-machine/replica/timers.js';
+import { AgreedLimits } from '../../src/state-machine/replica/sessions/sessions.js';
+import { type Timer, Timers } from '../../src/state-machine/replica/timers/timers.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
 import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 

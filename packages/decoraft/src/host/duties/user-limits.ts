@@ -283,7 +283,7 @@ const MAX_LOG_PAUSE_MS = 10_000;
 
 /**
  * On the leader, charges each user the time of its commands and its deferred work, and appends its next turn
- * when that time is paid for. See `state-machine/replica/group-ledger.ts`.
+ * when that time is paid for. See `state-machine/replica/messages/group-ledger.ts`.
  */
 export class UserWork implements Duty {
   readonly #clock: Clock;

@@ -31,13 +31,13 @@ import { MachineDecoder } from '../state/machine-decoder.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
-import { CallDigest } from './calls/call-digest.js';
-import { LiveResults, type WatchedResult } from './calls/live-queries.js';
+import { CallDigest } from './execution/call-digest.js';
+import { LiveResults, type WatchedResult } from './execution/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
 import { copyMachine } from './machines/registration.js';
 import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
 import { QueryRunner } from './calls/run-query.js';
-import { UserCalls } from './calls/user-calls.js';
+import { UserCalls } from './execution/user-calls.js';
 import {
   type Applied,
   ApplyEffects,
@@ -45,31 +45,32 @@ import {
   EMPTY_OUTCOME,
   type LogEntry,
   toErrorOutcome,
-} from './entry-result.js';
+} from './common/entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
 import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
-import type { Instances } from './machines/instances.js';
-import { MachineRegistry } from './machines/machine-registry.js';
-import { OwnSnapshots } from './machines/own-snapshots.js';
-import { PinnedCode } from './machines/pinned-code.js';
-import { Reloader } from './machines/reloader.js';
+import type { Instances } from './registry/instances.js';
+import { MachineRegistry } from './registry/machine-registry.js';
+import { OwnSnapshots } from './registry/own-snapshots.js';
+import { PinnedCode } from './registry/pinned-code.js';
+import { Reloader } from './registry/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
-import { Upgrades } from './machines/upgrades.js';
+import { Upgrades } from './upgrades.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
-import type { InterventionListener } from './messages/delivery.js';
+import type { InterventionListener } from './common/delivery.js';
 import { Messages } from './messages/messages.js';
-import { Pausable, type PausableWork } from './pausable.js';
-import { GroupLedger } from './group-ledger.js';
-import { type EntryResult, type Feature, Features } from './seams.js';
-import { SessionTickets } from './session-tickets.js';
-import { AgreedLimits, Sessions } from './sessions.js';
+import { Pausable, type PausableWork } from './common/pausable.js';
+import { GroupLedger } from './messages/group-ledger.js';
+import { type EntryResult, type Feature, Features } from './registry/seams.js';
+import { SessionTickets } from './sessions/session-tickets.js';
+import { AgreedLimits, Sessions } from './sessions/sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
-import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
-import { type ChunksBySection, decodeSections, type Section, type SectionData } from './snapshot/sections.js';
+import { MachineViews } from './execution/machine-views.js';
+import { ReplicaView } from './snapshot/replica-view.js';
+import { type ChunksBySection, decodeSections, type Section, type SectionData } from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { TableStores } from './tables/table-stores.js';
-import { Timers } from './timers.js';
+import { Timers } from './timers/timers.js';
 import type { Semantics } from '../semantics/versions.js';
 
 /** An entry that is being applied. */

@@ -25,9 +25,9 @@ export const VERSION_6 = {
 
   commands: {
     createRandom,
-    /** Whether replicas keep a digest of their calls, and entries carry it: see `calls/call-digest.ts`. */
+    /** Whether replicas keep a digest of their calls, and entries carry it: see `execution/call-digest.ts`. */
     hasDigests: false,
-    /** Whether actor, payer and owner may differ: see `replica/attribution.ts`. */
+    /** Whether actor, payer and owner may differ: see `replica/timers/attribution.ts`. */
     hasAttribution: false,
   },
 
@@ -139,7 +139,7 @@ export const VERSION_6 = {
     stopsAt: { client: 1, message: 2, timer: 2, lightMessage: 2, cleanup: 4 },
     /** A message is light if it is among the first of its chain, and adds at most this for each KiB that it has. */
     light: { hops: 4, bytes: 4 * KIB, messages: 4, others: 1 },
-    /** See `replica/debts.ts`. */
+    /** See `replica/execution/debts.ts`. */
     debts: undefined as DebtRules | undefined,
     /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
     callBytes: 2 * KIB,

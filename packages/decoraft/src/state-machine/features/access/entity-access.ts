@@ -16,14 +16,14 @@ import {
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
-import { AccessUndeclared } from '../../replica/calls/replies.js';
-import { CallFailed, describeRule } from '../../replica/calls/user-calls.js';
+import { AccessUndeclared } from '../../replica/execution/replies.js';
+import { CallFailed, describeRule } from '../../replica/execution/user-calls.js';
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, Guard } from '../../replica/seams.js';
+import type { Feature, Guard } from '../../replica/registry/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
 import { reportBug } from '../../state/bugs.js';
 import { isDiscarded } from '../../state/evaluations.js';

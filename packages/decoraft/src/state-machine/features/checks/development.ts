@@ -1,5 +1,5 @@
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/seams.js';
+import type { Feature } from '../../replica/registry/seams.js';
 import { DoubleExecutionVerifier, type NondeterministicCommand } from './determinism-check.js';
 import { ReadOnlyQueryVerifier } from './read-only-check.js';
 

@@ -1,8 +1,8 @@
 import { type MachineId, MASTER_MACHINE, type StateHashesProposal } from '../../../protocol/index.js';
-import type { DivergenceFound, NodeHash } from '../../replica/entry-result.js';
-import type { MachineRegistry } from '../../replica/machines/machine-registry.js';
+import type { DivergenceFound, NodeHash } from '../../replica/common/entry-result.js';
+import type { MachineRegistry } from '../../replica/registry/machine-registry.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import type { ReplicaView } from '../../replica/snapshot/replica-view.js';
 
 /** How many checks are kept. Hashes for older checks are ignored. */

@@ -3,7 +3,7 @@ import type { Operation } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
 import { memoizeOutcome } from '../../replica/calls/protect-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { QueryVerifier } from '../../replica/seams.js';
+import type { QueryVerifier } from '../../replica/registry/seams.js';
 import { isState, resetMachineState } from '../../state/machine-state.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 

@@ -1,7 +1,7 @@
 import type { SessionId } from '../../../protocol/index.js';
-import type { Invocation, RunningCommand } from '../../replica/calls/running-command.js';
+import type { Invocation, RunningCommand } from '../../replica/execution/running-command.js';
 import { type Entries, NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
-import type { NewTransaction, Participant } from '../../replica/machines/instances.js';
+import type { NewTransaction, Participant } from '../../replica/registry/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Entity } from './entity.js';

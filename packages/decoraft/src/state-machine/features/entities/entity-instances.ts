@@ -1,4 +1,4 @@
-import type { Instances } from '../../replica/machines/instances.js';
+import type { Instances } from '../../replica/registry/instances.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { EntityChange } from './entity-change.js';
 import type { EntityStore } from './entity-store.js';

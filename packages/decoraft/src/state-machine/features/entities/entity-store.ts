@@ -21,14 +21,14 @@
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import type { MachineRows } from '../../../rows/index.js';
-import { CallFailed, type UserCall, type UserCalls } from '../../replica/calls/user-calls.js';
-import { SUSPENDED } from '../../replica/entry-result.js';
+import { CallFailed, type UserCall, type UserCalls } from '../../replica/execution/user-calls.js';
+import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { PausableWork } from '../../replica/pausable.js';
-import type { Ownership } from '../../replica/seams.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Ownership } from '../../replica/registry/seams.js';
 import type { TableStores } from '../../replica/tables/table-stores.js';
-import type { Timer } from '../../replica/timers.js';
+import type { Timer } from '../../replica/timers/timers.js';
 import { reportBug } from '../../state/bugs.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
@@ -39,7 +39,7 @@ import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } f
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
-import type { Usage } from '../../replica/shortage.js';
+import type { Usage } from '../../replica/common/shortage.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 
 /** Waking a larger entity takes more than about 5 ms. */

@@ -2,13 +2,13 @@ import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
-import { type CommandCause, getAllowance, weighCall } from '../../replica/messages/delivery.js';
+import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
 import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { Shortage } from '../../replica/shortage.js';
-import type { Timer, TimerStore } from '../../replica/timers.js';
+import type { Shortage } from '../../replica/common/shortage.js';
+import type { Timer, TimerStore } from '../../replica/timers/timers.js';
 import {
   adoptState,
   callRestoredHook,
@@ -19,7 +19,7 @@ import {
 } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
-import { findDeclaredOwner } from '../../replica/attribution.js';
+import { findDeclaredOwner } from '../../replica/timers/attribution.js';
 import { bindEvents } from '../../replica/calls/run-command.js';
 import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';

@@ -1,10 +1,10 @@
 import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
-import type { Instances } from '../../replica/machines/instances.js';
+import type { Instances } from '../../replica/registry/instances.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { PausableWork } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/seams.js';
+import type { Feature } from '../../replica/registry/seams.js';
 import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';

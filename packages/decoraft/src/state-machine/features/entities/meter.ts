@@ -5,15 +5,15 @@
  */
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
-import { findCallOwner } from '../../replica/attribution.js';
-import type { CommandPosition } from '../../replica/calls/position.js';
-import type { Obstacles } from '../../replica/calls/obstacles.js';
+import { findCallOwner } from '../../replica/timers/attribution.js';
+import type { CommandPosition } from '../../replica/common/position.js';
+import type { Obstacles } from '../../replica/execution/obstacles.js';
 import { type Entries, weighEntries } from '../../replica/indexes/stored-entries.js';
-import type { OpenTables } from '../../replica/tables/open-tables.js';
-import type { GroupLedger } from '../../replica/group-ledger.js';
-import { type Shortage, ShortageError, type Usage } from '../../replica/shortage.js';
-import { weighCall } from '../../replica/messages/delivery.js';
-import type { Timer } from '../../replica/timers.js';
+import type { OpenTables } from '../../replica/execution/open-tables.js';
+import type { GroupLedger } from '../../replica/messages/group-ledger.js';
+import { type Shortage, ShortageError, type Usage } from '../../replica/common/shortage.js';
+import { weighCall } from '../../replica/common/delivery.js';
+import type { Timer } from '../../replica/timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** Stands for all principals without quotas. */

@@ -19,7 +19,7 @@ import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage } from './meter.js';
-import type { Usage } from '../../replica/shortage.js';
+import type { Usage } from '../../replica/common/shortage.js';
 
 // The first byte of each row's key. The key of the entity, or the ID of the user, comes last.
 const RECORD = '\x01';

@@ -2,13 +2,13 @@
 import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../../base/index.js';
 import { type EntityAddress, type MachineId, type MessageError, readMany } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import { callHook } from '../../replica/calls/operation.js';
-import type { CommandMethod } from '../../replica/calls/running-command.js';
-import { toErrorOutcome } from '../../replica/entry-result.js';
+import { callHook } from '../../replica/registry/operation.js';
+import type { CommandMethod } from '../../replica/execution/running-command.js';
+import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { PausableWork } from '../../replica/pausable.js';
-import type { Feature } from '../../replica/seams.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Feature } from '../../replica/registry/seams.js';
+import type { Section, SectionData } from '../../replica/common/sections.js';
 import { type ErasableReplica, findStore } from './search.js';
 
 /** Not the operator, whose rights would pass to runs with arguments that the erased user has chosen. */

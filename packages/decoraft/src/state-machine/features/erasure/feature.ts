@@ -21,13 +21,13 @@ import {
   RESUME,
 } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import type { Timer } from '../../replica/timers.js';
+import type { Timer } from '../../replica/timers/timers.js';
 import type { Letter } from '../../replica/messages/message.js';
-import type { PausableWork } from '../../replica/pausable.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import { countReplyBytes } from '../../replica/sessions.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
-import { findDeclaredOwner } from '../../replica/attribution.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
+import { countReplyBytes } from '../../replica/sessions/sessions.js';
+import type { Section, SectionData } from '../../replica/common/sections.js';
+import { findDeclaredOwner } from '../../replica/timers/attribution.js';
 import { removeWriters } from '../entities/meter.js';
 import { decodeRecord, encodeRecord } from '../entities/record.js';
 import { MAX_TRIVIAL_RESULT_BYTES } from '../keys/idempotency-keys.js';

@@ -7,11 +7,11 @@ import {
   isWorkflow,
   type MachineId,
 } from '../../../protocol/index.js';
-import { findDeclaredOwner } from '../../replica/attribution.js';
+import { findDeclaredOwner } from '../../replica/timers/attribution.js';
 import { parseEventParameters } from '../../replica/events/event-keys.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import { getFirstName } from '../../replica/machines/machine-versions.js';
-import type { Address, Message } from '../../replica/messages/delivery.js';
+import type { Address, Message } from '../../replica/common/delivery.js';
 import type { Letter } from '../../replica/messages/message.js';
 import { formatCommand } from '../../replica/messages/selection.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';

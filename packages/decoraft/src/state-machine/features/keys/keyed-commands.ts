@@ -11,11 +11,11 @@ import {
   readKeyedCall,
   type SessionId,
 } from '../../../protocol/index.js';
-import type { CommandPosition } from '../../replica/calls/position.js';
-import { SUSPENDED, toErrorOutcome } from '../../replica/entry-result.js';
+import type { CommandPosition } from '../../replica/common/position.js';
+import { SUSPENDED, toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, Feature, Holder, SystemCalls } from '../../replica/seams.js';
+import type { CheckContext, Feature, Holder, SystemCalls } from '../../replica/registry/seams.js';
 import { IdempotencyKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */

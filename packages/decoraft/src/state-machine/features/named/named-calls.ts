@@ -18,10 +18,10 @@ import {
 import { cmd, sub } from '../../api/decorators.js';
 import { event } from '../../api/event.js';
 import { StateMachine } from '../../api/machine.js';
-import { decodeCall } from '../../replica/calls/decode-call.js';
-import type { BoundOperation } from '../../replica/calls/operation.js';
+import { decodeCall } from '../../replica/machines/decode-call.js';
+import type { BoundOperation } from '../../replica/registry/operation.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, FirstUse, SystemCalls } from '../../replica/seams.js';
+import type { CheckContext, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import { defineOperations } from '../../replica/machines/definition.js';
 
 /** Declares the operations and their roles. Has no state. */

@@ -11,8 +11,8 @@ import {
   type SubscriptionId,
 } from '../../../protocol/index.js';
 import type { EventSnapshot } from '../../replica/events/topic.js';
-import { assertUncorrupted, readAscending, writeList } from '../../replica/snapshot/replica-snapshot.js';
-import type { Section } from '../../replica/snapshot/sections.js';
+import { assertUncorrupted, type Section } from '../../replica/common/sections.js';
+import { readAscending, writeList } from '../../replica/snapshot/replica-snapshot.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
 import { NamedTopic } from './named-topic.js';
 

@@ -27,15 +27,15 @@ import {
   toJson,
   type WhenFull,
 } from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../../replica/entry-result.js';
+import type { DeliveryNotice } from '../../replica/common/entry-result.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { type EventSink, type NewEvent, type SinkTopics } from '../../replica/events/event-sink.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, SystemCalls } from '../../replica/seams.js';
-import { ShortageError } from '../../replica/shortage.js';
+import type { Feature, SystemCalls } from '../../replica/registry/seams.js';
+import { ShortageError } from '../../replica/common/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';

@@ -28,17 +28,17 @@ import {
   type Outcome,
   type SessionId,
 } from '../../../protocol/index.js';
-import { decodeCall, getOperation } from '../../replica/calls/decode-call.js';
-import type { CommandMethod } from '../../replica/calls/running-command.js';
-import { toRejection } from '../../replica/calls/operation.js';
-import { toErrorOutcome } from '../../replica/entry-result.js';
+import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
+import type { CommandMethod } from '../../replica/execution/running-command.js';
+import { toRejection } from '../../replica/registry/operation.js';
+import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/seams.js';
+import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import { resetDerived } from '../../state/machine-state.js';
 import { ABORTED } from '../../state/undo-log.js';
 import { ValueSlot } from './value-slot.js';
-import type { Address } from '../../replica/messages/delivery.js';
+import type { Address } from '../../replica/common/delivery.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
 const TABLE: CallTable = {

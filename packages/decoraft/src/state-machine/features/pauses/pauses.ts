@@ -20,9 +20,9 @@ import {
   readMany,
 } from '../../../protocol/index.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
-import type { Section } from '../../replica/snapshot/sections.js';
+import type { Section } from '../../replica/common/sections.js';
 
 const SECTION = 'pauses';
 

@@ -12,11 +12,11 @@
  */
 import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
-import { createRemovedError, type Removal } from '../../replica/machines/machine-registry.js';
+import { createRemovedError, type Removal } from '../../replica/registry/machine-registry.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
+import type { Section, SectionData } from '../../replica/common/sections.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 interface SavedState {

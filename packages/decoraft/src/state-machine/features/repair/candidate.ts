@@ -22,12 +22,12 @@ import {
   type Outcome,
   type RepairProposal,
 } from '../../../protocol/index.js';
-import { decodeCall } from '../../replica/calls/decode-call.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
-import type { CommandPosition } from '../../replica/calls/position.js';
+import { decodeCall } from '../../replica/machines/decode-call.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
+import type { CommandPosition } from '../../replica/common/position.js';
 import { getDefinition } from '../../replica/machines/definition.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Address, NewMessage } from '../../replica/messages/delivery.js';
+import type { Address, NewMessage } from '../../replica/common/delivery.js';
 import type { EntityTimer } from '../entities/record.js';
 import { findChangedFields, findRemedy, type Remedy } from './difference.js';
 import {

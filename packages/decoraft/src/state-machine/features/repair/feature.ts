@@ -30,8 +30,8 @@ import {
   type TimerId,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { OpenTables } from '../../replica/tables/open-tables.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
+import type { OpenTables } from '../../replica/execution/open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityRecord } from '../entities/record.js';

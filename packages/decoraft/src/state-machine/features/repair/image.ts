@@ -13,7 +13,7 @@ import {
 } from '../../../base/index.js';
 import type { AnyTable } from '../../api/table.js';
 import { type ActivatedOperations, listFields } from '../../replica/machines/machine-versions.js';
-import type { Address } from '../../replica/messages/delivery.js';
+import type { Address } from '../../replica/common/delivery.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeState } from '../../state/encoder.js';
 import { encodeMachineState } from '../../state/machine-state.js';

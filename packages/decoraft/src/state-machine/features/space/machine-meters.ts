@@ -11,22 +11,21 @@
  */
 import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { SUSPENDED } from '../../replica/entry-result.js';
-import type { GroupLedger } from '../../replica/group-ledger.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
+import { SUSPENDED } from '../../replica/common/entry-result.js';
+import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { claimsRoom } from '../../replica/machines/without-rollback.js';
-import type { PausableWork } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/seams.js';
-import { type Holding, ShortageError } from '../../replica/shortage.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
+import { type Holding, ShortageError } from '../../replica/common/shortage.js';
+import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
 import { encodeMachineState, getFields } from '../../state/machine-state.js';
 import { type Weight, weighInSteps, weighState } from '../../state/memory.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { NO_USER } from '../entities/meter.js';
 import { GrowthObserver, observeWithoutLog } from './growth.js';
-import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 const USERS_PER_CHUNK = 256;

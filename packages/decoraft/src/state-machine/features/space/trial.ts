@@ -19,9 +19,9 @@
  */
 import { hasCode, type Principal, unreachable } from '../../../base/index.js';
 import type { Call, SessionId } from '../../../protocol/index.js';
-import { type BoundOperation, describeCommand } from '../../replica/calls/operation.js';
-import type { CommandPosition } from '../../replica/calls/position.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import { type BoundOperation, describeCommand } from '../../replica/registry/operation.js';
+import type { CommandPosition } from '../../replica/common/position.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeMachineState } from '../../state/machine-state.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';

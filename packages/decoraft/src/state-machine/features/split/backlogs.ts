@@ -9,17 +9,17 @@
  * could send them through a nearby entity: a message that only passes itself on is never stopped.
  *
  * A part also reports the debts that arriving messages have caused, so that all parts refuse the user's commands
- * before its messages have to wait: see `replica/debts.ts`.
+ * before its messages have to wait: see `replica/execution/debts.ts`.
  *
  * Reports take the lane `state`, where no message delays them. None returns to its sender,
  * so in a tree none can keep itself alive.
  */
 import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
-import { DEBT_HOLDINGS, type DebtHolding } from '../../replica/debts.js';
-import { type Message, weighCall } from '../../replica/messages/delivery.js';
-import type { Feature, UserBacklogs } from '../../replica/seams.js';
-import type { Section } from '../../replica/snapshot/sections.js';
+import { DEBT_HOLDINGS, type DebtHolding } from '../../replica/execution/debts.js';
+import { type Message, weighCall } from '../../replica/common/delivery.js';
+import type { Feature, UserBacklogs } from '../../replica/registry/seams.js';
+import type { Section } from '../../replica/common/sections.js';
 import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';

@@ -6,11 +6,11 @@ import {
   type SessionId,
   type SplitProposal,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/messages/delivery.js';
+import type { Message } from '../../replica/common/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
-import type { Session } from '../../replica/sessions.js';
+import type { EntryHandlers, Feature, Ownership } from '../../replica/registry/seams.js';
+import type { Session } from '../../replica/sessions/sessions.js';
 import type { Backlogs } from './backlogs.js';
 import { SplitExchange } from './exchange.js';
 import { SplitGroup } from './split-group.js';

@@ -7,7 +7,7 @@ import type {
   SessionId,
   SlotRange,
 } from '../../../protocol/index.js';
-import type { Removal } from '../../replica/machines/machine-registry.js';
+import type { Removal } from '../../replica/registry/machine-registry.js';
 import type { Kept } from '../keys/idempotency-keys.js';
 import type { PauseOrder } from '../pauses/pauses.js';
 

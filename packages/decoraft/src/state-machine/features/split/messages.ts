@@ -7,7 +7,7 @@ import {
   hasSlot,
   type Lane,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/messages/delivery.js';
+import type { Message } from '../../replica/common/delivery.js';
 import { readMessage, writeMessage } from '../../replica/messages/message.js';
 import type { Backlogs } from './backlogs.js';
 import type { MessageItem } from './items.js';

@@ -7,7 +7,7 @@ import {
   readMany,
   type SessionId,
 } from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../../replica/entry-result.js';
+import type { DeliveryNotice } from '../../replica/common/entry-result.js';
 import { getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
 import {
@@ -16,8 +16,8 @@ import {
   toActivatedOperations,
 } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Session } from '../../replica/sessions.js';
-import { ShortageError } from '../../replica/shortage.js';
+import type { Session } from '../../replica/sessions/sessions.js';
+import { ShortageError } from '../../replica/common/shortage.js';
 import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';

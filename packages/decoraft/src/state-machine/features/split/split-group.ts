@@ -12,9 +12,9 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { Backlog } from '../../replica/messages/delivery.js';
-import type { Ownership } from '../../replica/seams.js';
-import type { LimitsSource } from '../../replica/sessions.js';
+import type { Backlog } from '../../replica/common/delivery.js';
+import type { Ownership } from '../../replica/registry/seams.js';
+import type { LimitsSource } from '../../replica/sessions/sessions.js';
 import type { Item, RootItem } from './items.js';
 import { createSplitState, type Link, type SplitState } from './split-state.js';
 

@@ -8,14 +8,12 @@ import {
   readMany,
   writeItemParts,
 } from '../../../protocol/index.js';
+import { assertUncorrupted, readSection, type Section } from '../../replica/common/sections.js';
 import {
-  assertUncorrupted,
   EMPTY_HEAD,
   encodeHead,
-  readSection,
   type ReplicaSnapshotHeader,
 } from '../../replica/snapshot/replica-snapshot.js';
-import type { Section } from '../../replica/snapshot/sections.js';
 import { headBytes, snapshotEnd } from '../../replica/snapshot/snapshot-stream.js';
 import { type Copy, createSplitState, type Cursor, type Link, type SplitState } from './split-state.js';
 

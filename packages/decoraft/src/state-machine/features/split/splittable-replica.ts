@@ -1,5 +1,5 @@
 import type { EventPosition } from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../../replica/entry-result.js';
+import type { DeliveryNotice } from '../../replica/common/entry-result.js';
 import type { NewEvent } from '../../replica/events/event-sink.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';

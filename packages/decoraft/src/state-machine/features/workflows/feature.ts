@@ -51,7 +51,7 @@ import {
 } from '../../../protocol/index.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { runStepQuery, type StepQuery } from './step-query.js';

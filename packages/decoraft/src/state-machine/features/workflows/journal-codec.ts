@@ -4,9 +4,9 @@
  */
 import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { EndStatus, RunError } from '../../../protocol/index.js';
-import { toRejection } from '../../replica/calls/operation.js';
-import { checkReplySize, encodeStableError } from '../../replica/calls/replies.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import { toRejection } from '../../replica/registry/operation.js';
+import { checkReplySize, encodeStableError } from '../../replica/execution/replies.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { getSemantics, type Semantics } from '../../semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
 

@@ -6,7 +6,7 @@
  */
 import { assertInvariant, type LoggedPrincipal } from '../../../base/index.js';
 import type { RunStatus, StableError } from '../../../protocol/index.js';
-import type { CodePin } from '../../replica/calls/running-command.js';
+import type { CodePin } from '../../replica/machines/definition.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
 import { getSemantics, type Semantics } from '../../semantics/versions.js';
 

@@ -2,7 +2,7 @@
 import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../base/index.js';
 import { ADVANCE, RESUME, STOP } from '../../../protocol/index.js';
 import type { RequestedTimer } from '../../api/machine.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import {
   getTarget,
   type Journal,

@@ -9,7 +9,7 @@
 import type { LoggedPrincipal } from '../../../base/index.js';
 import { RESUME, type TimerId } from '../../../protocol/index.js';
 import type { RequestedTimer } from '../../api/machine.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 
 /** The longest delay of the timer of a running run. It applies if no step is due earlier. */
 const MAX_WAKE_DELAY_MS = 365 * 86_400_000;

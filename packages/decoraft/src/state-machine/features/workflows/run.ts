@@ -8,8 +8,8 @@
 import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../../../base/index.js';
 import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import { findCallOwner } from '../../replica/attribution.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import { findCallOwner } from '../../replica/timers/attribution.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
 import {

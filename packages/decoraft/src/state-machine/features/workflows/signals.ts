@@ -2,7 +2,7 @@
 import { assertInvariant, getUser } from '../../../base/index.js';
 import { createRejection } from './journal-codec.js';
 import type { Encoded } from './journal.js';
-import type { CommandPosition } from '../../replica/calls/position.js';
+import type { CommandPosition } from '../../replica/common/position.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** The result of a call of a `@signal` method. */

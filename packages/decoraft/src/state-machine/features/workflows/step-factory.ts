@@ -2,7 +2,7 @@
 import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import { getFirstName } from '../../api/decorators.js';
 import type { ValueCodec } from '../../api/machine.js';
-import { checkReplySize } from '../../replica/calls/replies.js';
+import { checkReplySize } from '../../replica/execution/replies.js';
 import { StepLedger } from './step-ledger.js';
 import {
   type ClassOf,

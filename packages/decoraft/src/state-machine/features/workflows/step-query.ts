@@ -7,9 +7,9 @@ import {
   type Principal,
 } from '../../../base/index.js';
 import { isIndex, LIST_KEYS, machineId, operationId } from '../../../protocol/index.js';
-import type { BoundOperation } from '../../replica/calls/operation.js';
-import { AccessUndeclared, isDeliberate } from '../../replica/calls/replies.js';
-import { CallFailed } from '../../replica/calls/user-calls.js';
+import type { BoundOperation } from '../../replica/registry/operation.js';
+import { AccessUndeclared, isDeliberate } from '../../replica/execution/replies.js';
+import { CallFailed } from '../../replica/execution/user-calls.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { findBug } from '../../state/bugs.js';
 import { encodeErrorReply, HopelessStep } from './hopeless-step.js';

@@ -2,7 +2,7 @@
 import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import { checkEntityKey, type StableError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
   createLimitError,

@@ -19,7 +19,7 @@ import {
   type RoleOptions,
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';

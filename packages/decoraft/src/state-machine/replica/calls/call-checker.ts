@@ -9,16 +9,15 @@ import {
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from '../events/event-keys.js';
-import type { MachineRegistry } from '../machines/machine-registry.js';
-import type { RegisteredMachine } from '../machines/registration.js';
-import { assertNotInternal } from '../machines/registration.js';
+import type { MachineRegistry } from '../registry/machine-registry.js';
+import { assertNotInternal, type RegisteredMachine } from '../machines/registration.js';
 import { addNextContract, findFirstUse } from '../machines/table-changes.js';
-import type { CheckContext, Features, FirstUse } from '../seams.js';
-import { checkSequence, type Sessions } from '../sessions.js';
-import { decodeCall } from './decode-call.js';
+import type { CheckContext, Features, FirstUse } from '../registry/seams.js';
+import { checkSequence, type Sessions } from '../sessions/sessions.js';
+import { decodeCall } from '../machines/decode-call.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
-import { type BoundOperation, describeCommand } from './operation.js';
-import { describeRule, type UserCall } from './user-calls.js';
+import { type BoundOperation, describeCommand } from '../registry/operation.js';
+import { describeRule, type UserCall } from '../execution/user-calls.js';
 
 export interface CallCheckerOptions {
   readonly codec: ValueCodec;

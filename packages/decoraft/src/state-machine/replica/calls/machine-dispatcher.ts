@@ -1,12 +1,12 @@
 import { DecoraftError } from '../../../base/index.js';
 import { type Call, isReservedMachine, type MachineId, type OperationKind } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import { getOperation } from './decode-call.js';
-import { BoundOperation } from './operation.js';
-import type { CommandObserver } from './running-command.js';
-import type { UserCalls } from './user-calls.js';
+import { getOperation } from '../machines/decode-call.js';
+import { BoundOperation } from '../registry/operation.js';
+import type { CommandObserver } from '../execution/running-command.js';
+import type { UserCalls } from '../execution/user-calls.js';
 
 /** Returns the observer of a method, for metrics. */
 type GetObserver = (machine: RegisteredMachine, method: string) => CommandObserver;

@@ -18,10 +18,10 @@ import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
 import { digestFields, digestSample } from '../../state/value-digest.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { CopyOnWrite } from '../snapshot/replica-view.js';
-import type { CommandMeter } from '../seams.js';
-import type { RunningCommand } from './running-command.js';
-import type { WriteSet } from './live-queries.js';
+import type { CopyOnWrite } from '../execution/machine-views.js';
+import type { CommandMeter } from '../registry/seams.js';
+import type { RunningCommand } from '../execution/running-command.js';
+import type { WriteSet } from '../execution/live-queries.js';
 import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** The parts of a node that follow the changes of a command. */

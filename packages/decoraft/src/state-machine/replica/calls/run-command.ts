@@ -1,23 +1,23 @@
 import { DecoraftError, NO_BYTES, type Principal } from '../../../base/index.js';
 import type { Call, EventPosition, MachineId, Outcome, SessionId } from '../../../protocol/index.js';
 import { bindEvent } from '../../api/event.js';
-import { type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
+import { type LogEntry, SUSPENDED, toErrorOutcome } from '../common/entry-result.js';
 import type { Subscriptions } from '../events/subscriptions.js';
-import type { GroupLedger } from '../group-ledger.js';
-import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { GroupLedger } from '../messages/group-ledger.js';
+import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { CommandCause, DeliveryOutcome, Message } from '../messages/delivery.js';
-import type { PausableWork } from '../pausable.js';
-import type { Session } from '../sessions.js';
-import { ShortageError } from '../shortage.js';
+import type { CommandCause, DeliveryOutcome, Message } from '../common/delivery.js';
+import type { PausableWork } from '../common/pausable.js';
+import type { Session } from '../sessions/sessions.js';
+import { ShortageError } from '../common/shortage.js';
 import type { TableStores } from '../tables/table-stores.js';
-import type { LiveResults, WriteSet } from './live-queries.js';
+import type { LiveResults, WriteSet } from '../execution/live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
-import { type BoundOperation, callHook, describeCommand, getMachineMember } from './operation.js';
-import type { CommandPosition } from './position.js';
-import { type CommandMethod, type Invocation, RunningCommand } from './running-command.js';
+import { type BoundOperation, callHook, describeCommand, getMachineMember } from '../registry/operation.js';
+import type { CommandPosition } from '../common/position.js';
+import { type CommandMethod, type Invocation, RunningCommand } from '../execution/running-command.js';
 import { Transaction, type TransactionGroup } from './transaction.js';
-import { CallFailed } from './user-calls.js';
+import { CallFailed } from '../execution/user-calls.js';
 
 /**
  * Receives each command of a client, timer or message after its run. Must not throw or touch the state.

@@ -41,21 +41,26 @@ import { createFixedSources } from '../../realm/sources.js';
 import { reportBug } from '../../state/bugs.js';
 import type { AccessObserver } from '../../state/object-graph.js';
 import { ABORTED, UndoLog } from '../../state/undo-log.js';
-import { detachError } from '../entry-result.js';
+import { detachError } from '../common/entry-result.js';
 import type { NewEvent } from '../events/event-sink.js';
-import type { Participant } from '../machines/instances.js';
-import type { OwnSnapshots } from '../machines/own-snapshots.js';
+import type { Participant } from '../registry/instances.js';
+import type { OwnSnapshots } from '../registry/own-snapshots.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import { isHook } from '../messages/delivery.js';
-import type { CommandMeter, Features, VerifiedTransaction } from '../seams.js';
-import type { MachineViews } from '../snapshot/replica-view.js';
-import type { TableOpener } from '../tables/open-tables.js';
-import type { WriteSet } from './live-queries.js';
-import { Obstacles } from './obstacles.js';
-import type { CommandPosition } from './position.js';
+import { isHook } from '../common/delivery.js';
+import type { CommandMeter, Features, VerifiedTransaction } from '../registry/seams.js';
+import type { MachineViews } from '../execution/machine-views.js';
+import type { TableOpener } from '../execution/open-tables.js';
+import type { WriteSet } from '../execution/live-queries.js';
+import { Obstacles } from '../execution/obstacles.js';
+import type { CommandPosition } from '../common/position.js';
 import { type ChangeObservers, combineObservers, protectFields } from './protect-fields.js';
-import { type CommandGroup, type Invocation, RunningCommand, type Trace } from './running-command.js';
-import type { UserCalls } from './user-calls.js';
+import {
+  type CommandGroup,
+  type Invocation,
+  RunningCommand,
+  type Trace,
+} from '../execution/running-command.js';
+import type { UserCalls } from '../execution/user-calls.js';
 
 /** Thrown after a rehearsal, because an undo log only rolls back a function that throws. */
 const REHEARSED = new Error('the rehearsal has ended');

@@ -1,5 +1,5 @@
 import type { EventPosition, MachineId } from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../entry-result.js';
+import type { DeliveryNotice } from '../common/entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Topic } from './topic.js';
 

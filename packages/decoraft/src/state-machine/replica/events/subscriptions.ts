@@ -8,10 +8,10 @@ import {
   type SubscribeProposal,
   type SubscriptionId,
 } from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../entry-result.js';
+import type { DeliveryNotice } from '../common/entry-result.js';
 import type { ActivatedOperations, ActivatedVersions } from '../machines/machine-versions.js';
 import { findEventMismatch } from '../machines/table-changes.js';
-import type { AgreedLimits } from '../sessions.js';
+import type { AgreedLimits } from '../sessions/sessions.js';
 import {
   eventPrefix,
   getEventPrefix,

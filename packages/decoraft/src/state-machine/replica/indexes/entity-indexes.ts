@@ -12,9 +12,9 @@
  */
 import { DecoraftError, type Principal } from '../../../base/index.js';
 import { type IndexRange, isIndex, type MachineId } from '../../../protocol/index.js';
-import type { BoundOperation } from '../calls/operation.js';
+import type { BoundOperation } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { ReplicaContext } from '../replica-context.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
 import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';

@@ -8,8 +8,8 @@ import {
   type PartPage,
 } from '../../../protocol/index.js';
 import { decodeKey, decodeText, encodeText, toPrefixRange, toRowRange } from '../../../rows/index.js';
-import type { WatchedRows } from '../calls/live-queries.js';
-import type { Ownership } from '../seams.js';
+import type { WatchedRows } from '../execution/live-queries.js';
+import type { Ownership } from '../registry/seams.js';
 import type { Entries, StoredEntry } from './stored-entries.js';
 
 // The first byte of each row's key. The ID of the index follows.

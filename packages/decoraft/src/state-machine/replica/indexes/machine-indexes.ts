@@ -14,7 +14,7 @@ import {
   type PartPage,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { ReplicaContext } from '../replica-context.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
 import type { Entries } from './stored-entries.js';
 import { FAILED, findEntry, IndexRows } from './index-rows.js';
 import { readEntry } from './read-entry.js';

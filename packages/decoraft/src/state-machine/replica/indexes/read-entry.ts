@@ -1,7 +1,7 @@
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
 import { encodeKey } from '../../../rows/index.js';
-import type { ReplicaContext } from '../replica-context.js';
-import { getMachineMember } from '../calls/operation.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
+import { getMachineMember } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { copyGraph } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';

@@ -21,6 +21,13 @@ export type MachineClass = abstract new (...args: never[]) => StateMachine;
 /** The class of a release or draft. */
 export type BundledClass = ReturnType<Release['load']>;
 
+/** The hash of one part of a fingerprint, and the ID and number of a release that has it. */
+export interface CodePin {
+  readonly code: string;
+  readonly releaseId: string;
+  readonly release: number;
+}
+
 /** Code that `decoraft release` has kept: the default export of a file in `releases/`. */
 export interface Release {
   /** See `Code.id`. */

@@ -30,7 +30,7 @@ import {
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
 import { hideTables, listTables } from '../../state/table-fields.js';
-import type { TimerStore } from '../timers.js';
+import type { TimerStore } from '../timers/timers.js';
 import { getArguments, getOperations } from './definition.js';
 import { runsWithoutRollback } from './without-rollback.js';
 

@@ -7,7 +7,7 @@ import {
   readMany,
   writeMachineDefinition,
 } from '../../../protocol/index.js';
-import type { Section } from '../snapshot/sections.js';
+import type { Section } from '../common/sections.js';
 import { type ActivatedOperations, toActivatedOperations } from './machine-versions.js';
 
 export interface DeployedRelease {

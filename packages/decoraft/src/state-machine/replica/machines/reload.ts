@@ -10,7 +10,7 @@ import { initialRows } from '../../state/table-fields.js';
 import { takeState } from './migration.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { createFreshInstance, replaceInstance } from './released-instance.js';
-import { encodeDiscarded } from './own-snapshots.js';
+import { encodeDiscarded } from './state-rescue.js';
 
 export interface ReloadOptions {
   /** Whether the new instance takes the state of the old one. Otherwise it has the initial state. */

@@ -12,8 +12,8 @@ import {
   type Operation,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import { decodeCall } from '../calls/decode-call.js';
-import type { MachineUpgraded } from '../entry-result.js';
+import { decodeCall } from './decode-call.js';
+import type { MachineUpgraded } from '../common/entry-result.js';
 import type { ActivatedOperations } from './machine-versions.js';
 import type { CallTable } from './registration.js';
 

@@ -24,10 +24,10 @@ import {
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
-import type { CodePin } from '../calls/running-command.js';
 import {
   type BundledClass,
   type ClassDefinition,
+  type CodePin,
   constructAsRecorded,
   getDefinition,
   type MachineClass,
@@ -52,7 +52,7 @@ import {
   isDiscarded,
 } from '../../state/evaluations.js';
 import { reloadInstance, type ReloadOptions } from './reload.js';
-import { forgetTestedState } from './own-snapshots.js';
+import { forgetTestedState } from './state-rescue.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {

@@ -8,15 +8,15 @@
  */
 import { getUser, unreachable } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
-import type { ReplicaContext } from '../replica-context.js';
-import type { Need, Shortage } from '../shortage.js';
-import type { Address, Backlog, Message } from './delivery.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
+import type { Need, Shortage } from '../common/shortage.js';
+import type { Address, Backlog, Message } from '../common/delivery.js';
 import { tally, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
-import type { GroupLedger } from '../group-ledger.js';
-import type { Features } from '../seams.js';
+import type { GroupLedger } from './group-ledger.js';
+import type { Features } from '../registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
-import type { Timers } from '../timers.js';
+import type { Timers } from '../timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /**

@@ -21,8 +21,8 @@ import {
   type WaitQueueEntry,
 } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
-import type { Need } from '../shortage.js';
-import { type Address, type Backlog, countCall, type Message } from './delivery.js';
+import type { Need } from '../common/shortage.js';
+import { type Address, type Backlog, countCall, type Message } from '../common/delivery.js';
 import { type Aside, getKind, type Letter, tally } from './message.js';
 
 const PAUSED: MessageError = {

@@ -5,10 +5,9 @@
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
-import type { Need } from '../shortage.js';
-import { assertUncorrupted } from '../snapshot/replica-snapshot.js';
-import type { SectionData } from '../snapshot/sections.js';
-import { type Backlog, countCall } from './delivery.js';
+import type { Need } from '../common/shortage.js';
+import { assertUncorrupted, type SectionData } from '../common/sections.js';
+import { type Backlog, countCall } from '../common/delivery.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';
 

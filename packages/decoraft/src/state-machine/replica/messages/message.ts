@@ -9,7 +9,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import type { Address, Backlog, Message } from './delivery.js';
+import type { Address, Backlog, Message } from '../common/delivery.js';
 
 /** The estimated heap that a message takes in addition to its arguments and names. */
 const OVERHEAD_BYTES = 512;

@@ -10,10 +10,10 @@
  * 1. The command **succeeds**, and the letter is removed. Messages run at the end of the entry that has sent them,
  *    or at later entries if there are many.
  * 2. The command lacks something, such as room in a queue. The letter **waits**, and so do the later letters in
- *    its mailbox, which keeps their order. It runs again when its need is met: see `../shortage.ts`. A full quota
- *    rarely causes that, because it refuses the sending command first: see `../debts.ts`.
+ *    its mailbox, which keeps their order. It runs again when its need is met: see `common/shortage.ts`. A full quota
+ *    rarely causes that, because it refuses the sending command first: see `execution/debts.ts`.
  * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
- *    next turn: see `../group-ledger.ts`. It only delays later messages of the same sender.
+ *    next turn: see `messages/group-ledger.ts`. It only delays later messages of the same sender.
  * 4. The command throws, can never fit, or has delayed other users for too long while it lacked a quota. The letter
  *    becomes a **dead letter**, which stays until an operator retries or discards it. If there is no room for another
  *    dead letter, a letter whose command throws waits instead.
@@ -26,7 +26,7 @@
  *
  * Read in this order:
  *
- * - `delivery.ts`: the types of a message and of its outcome. `message.ts` has its size and encoding.
+ * - `common/delivery.ts`: the types of a message and of its outcome. `message.ts` has its size and encoding.
  * - `mailboxes.ts`: the order in which letters run.
  * - This file: accepts letters, runs them, and acts on their outcomes.
  * - `capacity.ts`: the limits on sending, and the end of a wait.
@@ -41,13 +41,13 @@ import type {
   ResolveMessagesProposal,
   TimerId,
 } from '../../../protocol/index.js';
-import { encodeStableError, isDeliberate } from '../calls/replies.js';
-import { CallFailed } from '../calls/user-calls.js';
+import { encodeStableError, isDeliberate } from '../execution/replies.js';
+import { CallFailed } from '../execution/user-calls.js';
 import { getFirstName } from '../machines/machine-versions.js';
-import type { PausableWork } from '../pausable.js';
-import { type Need, type Shortage, ShortageError } from '../shortage.js';
-import type { Section } from '../snapshot/sections.js';
-import type { Timer } from '../timers.js';
+import type { PausableWork } from '../common/pausable.js';
+import { type Need, type Shortage, ShortageError } from '../common/shortage.js';
+import type { Section } from '../common/sections.js';
+import type { Timer } from '../timers/timers.js';
 import { Capacity, isMet, MAX_ERROR_LENGTH, type Resources } from './capacity.js';
 import type {
   Address,
@@ -60,7 +60,7 @@ import type {
   Message,
   NewMessage,
   ReplyKind,
-} from './delivery.js';
+} from '../common/delivery.js';
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';

@@ -7,8 +7,8 @@ import {
   type MessageSelection,
   toJson,
 } from '../../../protocol/index.js';
-import type { ReplicaContext } from '../replica-context.js';
-import type { Message } from './delivery.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
+import type { Message } from '../common/delivery.js';
 import { getKind, type Letter } from './message.js';
 import type { MessageState, StoppedLetter } from './message-state.js';
 

@@ -1,8 +1,8 @@
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineDefinition } from '../../../protocol/index.js';
-import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { MachineRegistry } from '../registry/machine-registry.js';
 import { toActivatedOperations } from '../machines/machine-versions.js';
-import type { MachineView } from './replica-view.js';
+import type { MachineView } from '../execution/machine-views.js';
 import type { ReplicaSnapshot } from './snapshot-stream.js';
 
 /**

@@ -35,8 +35,9 @@ import {
 import { readText, writeText } from '../../state/format.js';
 import type { EndedSubscription, SubscriptionsSnapshot } from '../events/subscriptions.js';
 import type { EventSnapshot, SubscriptionSnapshot, TopicSnapshot } from '../events/topic.js';
-import { countReplyBytes, type Session } from '../sessions.js';
-import type { PendingMachineTimers, Timer } from '../timers.js';
+import { assertUncorrupted, readSection } from '../common/sections.js';
+import { countReplyBytes, type Session } from '../sessions/sessions.js';
+import type { PendingMachineTimers, Timer } from '../timers/timers.js';
 
 /** Writes the number of items, then each item. */
 export function writeList<Item>(
@@ -63,11 +64,6 @@ export function readAscending<Item>(
     last = id;
     return item;
   });
-}
-
-/** @throws DecoraftError `Corrupted` */
-export function assertUncorrupted(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new DecoraftError('Corrupted', message);
 }
 
 function writeSession(writer: ByteWriter, session: Session): void {
@@ -414,18 +410,6 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
     return read;
   });
   return { index, time, sessions, subscriptions, limits, timers, ...versions, sections };
-}
-
-/** @throws DecoraftError `Corrupted` naming the section, whatever `read` throws. */
-export function readSection<Result>(name: string, read: () => Result): Result {
-  try {
-    return read();
-  } catch (cause) {
-    // The build is at fault, so the snapshot must not count as damaged.
-    if (cause instanceof DecoraftError && cause.code === 'SchemaMismatch') throw cause;
-    const message = `cannot read the ${name} of the snapshot: ${getErrorMessageWithoutCode(cause)}`;
-    throw new DecoraftError('Corrupted', message, { cause });
-  }
 }
 
 function readPlace(reader: ByteReader): { readonly index: number; readonly time: number } {

@@ -10,7 +10,7 @@ import {
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
 import { RowTotals } from '../../../rows/index.js';
 import { MachineDecoder } from '../../state/machine-decoder.js';
-import { toEnded } from '../sessions.js';
+import { toEnded } from '../sessions/sessions.js';
 import {
   decodeHead,
   EMPTY_HEAD,
@@ -18,7 +18,7 @@ import {
   type ReplicaSnapshotHeader,
   withoutErrorTexts,
 } from './replica-snapshot.js';
-import { getSection, type Section } from './sections.js';
+import { getSection, type Section } from '../common/sections.js';
 
 /**
  * The snapshot format, a stream: the format byte, the head with its length, the chunks of sections, and the

@@ -6,7 +6,7 @@ import { getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { Draft } from './draft.js';
 import { type Command, OpenTable, type Write } from './table-methods.js';
-import type { OpenTables, Writer } from './open-tables.js';
+import type { OpenTables, Writer } from '../execution/open-tables.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 

@@ -8,8 +8,8 @@
 import { type OrderedKey, rethrowFault, type Row, type RowKey } from '../../../base/index.js';
 import { decodeKey, toPrefixRange } from '../../../rows/index.js';
 import { encodeRow } from '../../state/table-fields.js';
-import { CallFailed, type UserCalls } from '../calls/user-calls.js';
-import type { PausableWork } from '../pausable.js';
+import { CallFailed, type UserCalls } from '../execution/user-calls.js';
+import type { PausableWork } from '../common/pausable.js';
 import { Draft } from './draft.js';
 import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
 import { TableRows } from './table-rows.js';

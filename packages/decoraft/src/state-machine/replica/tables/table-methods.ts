@@ -9,7 +9,7 @@ import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { type EncodedRow, encodeRow } from '../../state/table-fields.js';
 import { toTablePrefix } from './layout.js';
-import type { Writer } from './open-tables.js';
+import type { Writer } from '../execution/open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
 import { rewriteRows } from './rewrite.js';

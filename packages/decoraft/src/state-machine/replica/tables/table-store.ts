@@ -2,9 +2,9 @@ import { assertInvariant, NO_BYTES, type RowKey } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
-import type { WatchedRows } from '../calls/live-queries.js';
+import type { WatchedRows } from '../execution/live-queries.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
-import type { ReplicaContext } from '../replica-context.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
 import {
   decodeDirectory,
   type Directory,

@@ -40,13 +40,12 @@ import { isTableIndexPart, type MachineId, readMany } from '../../../protocol/in
 import { type ActivatedOperations, toActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
-import type { PausableWork } from '../pausable.js';
-import type { ReplicaContext } from '../replica-context.js';
-import type { ReplicaSnapshotHeader } from '../snapshot/replica-snapshot.js';
-import type { Section, SectionData } from '../snapshot/sections.js';
+import type { PausableWork } from '../common/pausable.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
+import type { Section, SectionContext, SectionData } from '../common/sections.js';
 import { CallTables, type RowListener } from './call-tables.js';
 import { Draft } from './draft.js';
-import type { Writer } from './open-tables.js';
+import type { Writer } from '../execution/open-tables.js';
 import { continueSweep } from './rewrite.js';
 import {
   createSummary,
@@ -220,7 +219,7 @@ export class TableStores {
    *
    * @throws DecoraftError `SchemaMismatch` if this build lacks a release that some rows need for their migration.
    */
-  #prepareRestore(data: SectionData | undefined, { activated }: ReplicaSnapshotHeader): () => void {
+  #prepareRestore(data: SectionData | undefined, { activated }: SectionContext): () => void {
     const { machines } = this.#core;
     const { nextRoundMs, summaries } = decodeSavedState(data);
     for (const definition of activated) {

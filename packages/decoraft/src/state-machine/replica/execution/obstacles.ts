@@ -1,0 +1,94 @@
+/**
+ * # Obstacles
+ *
+ * Some checks of a running command may pass later. There are two kinds:
+ *
+ * - The group has no room for a message or timer. The method does not notice that, and runs to its end, because only
+ *   then is the size of the whole command known. {@link Obstacles.shortage} keeps it: see `common/shortage.ts`.
+ * - The method cannot continue: an index is being built, or the receiver of a message is not deployed yet. The method
+ *   may catch or wrap such an error, so {@link Obstacles.transientError} keeps the first one.
+ *
+ * The cause of the command decides what follows:
+ *
+ * - A **client** receives the error of a shortage, and otherwise the outcome of the method.
+ * - A **message or timer** is rolled back and waits, even if the method has caught the error. Otherwise the load of
+ *   the group would decide what accepted work does.
+ * - **`sessionEnded()`** runs again at a later entry if it has failed while an index was being built.
+ */
+import { DecoraftError } from '../../../base/index.js';
+import { type Shortage, ShortageError } from '../common/shortage.js';
+import type { CommandPosition } from '../common/position.js';
+
+/** The parts of a command that decide about its limits. */
+export interface Claimant extends Pick<CommandPosition, 'cause' | 'principal'> {
+  readonly cleanup?: Obstacles['cleanup'];
+}
+
+/** The obstacles of one transaction. They outlast its rollback, because they decide what follows. */
+export class Obstacles {
+  /** The first transient error that the command has met. */
+  transientError: DecoraftError | undefined;
+  /** Set if the group has no room for the messages or timers of the command. */
+  shortage: Shortage | undefined;
+  /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */
+  debt: Shortage | undefined;
+  /**
+   * Set by a command that must add a little in order to free more. No quota refuses the one that `begins` a
+   * cleanup, so it must be small, and happen once per instance.
+   */
+  cleanup: 'begins' | 'continues' | undefined;
+  /** Set if the command has scheduled a timer that a shared account pays for, and has room for: see `attribute`. */
+  nextPayer: string | undefined;
+  /** A machine without rollback cannot run its command again, so its method receives each error at once. */
+  canRollBack = true;
+  readonly #position: CommandPosition;
+
+  constructor(position: CommandPosition) {
+    this.#position = position;
+  }
+
+  get hasAny(): boolean {
+    return this.transientError !== undefined || this.shortage !== undefined;
+  }
+
+  get claimant(): Claimant & Pick<CommandPosition, 'semantics'> {
+    const { cause, principal, semantics } = this.#position;
+    return { cause, principal, semantics, cleanup: this.cleanup };
+  }
+
+  /** Runs a check whose error is transient, and keeps that error. */
+  demand<Result>(check: () => Result): Result {
+    try {
+      return check();
+    } catch (thrown) {
+      if (this.canRollBack) this.transientError ??= DecoraftError.from(thrown);
+      throw thrown;
+    }
+  }
+
+  /**
+   * Makes the command fail at its end, if a check has found a shortage.
+   *
+   * @throws ShortageError If the command is too large already, or if its machine has no rollback.
+   */
+  noteShortage(shortage: Shortage | undefined): void {
+    if (!shortage) return;
+    if (!this.canRollBack) throw new ShortageError(shortage);
+    // The latest shortage includes all that the command has requested before.
+    if (!this.shortage?.isTooLarge) this.shortage = shortage;
+    if (this.shortage.isTooLarge) throw new ShortageError(this.shortage);
+  }
+
+  /** Whether an error is transient, or due to a limit. The command must not store such an error as an outcome. */
+  isTransient(thrown: unknown): boolean {
+    return thrown instanceof ShortageError || thrown === this.transientError;
+  }
+
+  /** Returns the error with which the command fails, whatever its method has returned or thrown. */
+  findError(): DecoraftError | undefined {
+    const { shortage, transientError } = this;
+    const { cause } = this.#position;
+    if (transientError && (cause === 'message' || cause === 'timer')) return transientError;
+    return shortage && new ShortageError(shortage);
+  }
+}

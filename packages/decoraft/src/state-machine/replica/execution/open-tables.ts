@@ -1,0 +1,40 @@
+/** The tables of an instance, as the code that runs its commands and queries uses them. */
+import type { AnyTable } from '../../api/table.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+
+/** The command that may write to the tables. */
+export interface Writer {
+  /** Runs a check whose error is transient: see `execution/obstacles.ts`. */
+  demand(check: () => void): void;
+}
+
+export interface TableOpener {
+  /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
+  open(machine: RegisteredMachine, writer?: Writer): OpenTables | undefined;
+}
+
+/**
+ * The tables of one instance during one call. No other call sees their changes before {@link commit}, so a command
+ * that fails needs no rollback of its rows.
+ */
+export interface OpenTables {
+  /** The size of all rows of the instance, as quotas count it. Includes the changes. */
+  readonly bytes: number;
+  /** The part of {@link bytes} that the changes have added; negative if they have freed more. */
+  readonly addedBytes: number;
+  /**
+   * The writes, as plain data. The check for nondeterminism runs a command twice, and
+   * compares these values.
+   */
+  readonly writes: unknown;
+  /** Returns the table in the field with this name. */
+  get(name: string): AnyTable & { readonly bytes: number };
+  /**
+   * Runs the user's code. Meanwhile, the table fields of `instance`, and no others, use these tables.
+   *
+   * @param instance The machine, or a copy of it.
+   */
+  run<Result>(instance: object, work: () => Result): Result;
+  /** Stores the changes. */
+  commit(): void;
+}

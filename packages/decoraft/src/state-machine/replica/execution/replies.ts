@@ -1,0 +1,54 @@
+/** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
+import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
+import type { StableError } from '../../../protocol/index.js';
+import { ShortageError } from '../common/shortage.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { ApplyEffects } from '../common/entry-result.js';
+import { findBug, isEngineError } from '../../state/bugs.js';
+import type { Semantics } from '../../semantics/versions.js';
+
+/** @throws DecoraftError `InvalidArgument` above `maxReplyBytes`. */
+export function checkReplySize(bytes: Uint8Array, what: string, semantics: Semantics): Uint8Array {
+  const { maxReplyBytes } = semantics.messages;
+  if (bytes.length <= maxReplyBytes) return bytes;
+  const message = `${what}: ${bytes.length} bytes are above the limit of ${maxReplyBytes}; store the data elsewhere, and pass its ID`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/** The refusal of a guarded message by a class that admits no user at all. Its sender has made a mistake. */
+export class AccessUndeclared extends DecoraftError {}
+
+/** Whether a command has failed because its code, or its access rule, has decided so. */
+export function isDeliberate(thrown: unknown): boolean {
+  if (thrown instanceof AccessUndeclared) return false;
+  return hasCode(thrown, 'CommandRejected', 'PermissionDenied') && !findBug(thrown);
+}
+
+/** Encodes an error as a `StableError`. A text that may differ between replicas only goes to the log. */
+export function encodeStableError(
+  { codec, effects }: { readonly codec: ValueCodec; readonly effects: ApplyEffects },
+  semantics: Semantics,
+  thrown: unknown,
+  where: string,
+): Uint8Array {
+  const { cause, code, data } = DecoraftError.from(thrown);
+  // Such texts differ between versions of Node.js, and quote variables that a bundler may rename.
+  const isFromEngine = isEngineError(cause) && findBug(cause) !== undefined;
+  const hasStableText =
+    hasCode(thrown, 'CommandRejected', 'PermissionDenied', 'ResourceExhausted') ||
+    thrown instanceof ShortageError;
+  let reason = isFromEngine
+    ? `${where}: ${cause.name}: ${cause.message}`
+    : getErrorMessageWithoutCode(thrown);
+  try {
+    if (hasStableText && !isFromEngine) {
+      const bytes = codec.encode({ code, message: reason, data } satisfies StableError);
+      return checkReplySize(bytes, 'its error', semantics);
+    }
+  } catch (refusal) {
+    reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;
+  }
+  effects.addEffects([{ kind: 'error-withheld', code, message: reason }]);
+  const message = `${where} has failed with ${isFromEngine ? cause.name : code}; the log of the leader has the details`;
+  return codec.encode({ code, message, data: { message } } satisfies StableError);
+}

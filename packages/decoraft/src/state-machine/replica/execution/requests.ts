@@ -1,0 +1,283 @@
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  getUser,
+  type LoggedPrincipal,
+  NO_BYTES,
+  withoutQuotas,
+} from '../../../base/index.js';
+import {
+  type Call,
+  checkArguments,
+  checkEntityKey,
+  type MachineId,
+  type Operation,
+  type OperationId,
+  operationId,
+  type TimerId,
+} from '../../../protocol/index.js';
+import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
+import type { Digest } from '../../state/digest.js';
+import { attribute, type Requester } from '../timers/attribution.js';
+import type { Claimant, Obstacles } from './obstacles.js';
+import type { Sending } from './debts.js';
+import { type Address, type Delivery, type NewMessage, weighCall } from '../common/delivery.js';
+import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+import type { Timer, Timers, TimerStore } from '../timers/timers.js';
+import type { QuotaNeed, Shortage } from '../common/shortage.js';
+
+/** A machine that receives a message, in this group or in another. */
+export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
+  readonly entityOptions?: RegisteredMachine['entityOptions'];
+  readonly addsData?: RegisteredMachine['addsData'];
+}
+
+/** The parts of a group that its commands need to schedule timers and send messages. */
+export interface SchedulingGroup {
+  readonly timers: Timers;
+  readonly codec: ValueCodec;
+  readonly machines: {
+    /** Returns the activated operations of a machine, if any. They validate the arguments. */
+    findTable(machine: MachineId): CallTable | undefined;
+    /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
+    getReceiver(name: string): Receiver;
+    /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
+    assertNameNotRemoved(name: string): void;
+  };
+  readonly messages: Delivery;
+  /** See `GroupLedger`. */
+  readonly quotas: {
+    findShortage(
+      command: Claimant,
+      holding: QuotaNeed['holding'],
+      added: number,
+      store?: TimerStore,
+    ): Shortage | undefined;
+    findDebt(command: Claimant, sending: Sending): Shortage | undefined;
+  };
+}
+
+/** The members of `RunningCommand` that its requests use. */
+interface RequestingCommand {
+  readonly group: SchedulingGroup;
+  readonly machine: RegisteredMachine;
+  readonly obstacles: Obstacles;
+  readonly newOwner: string | undefined;
+  readonly trace: { noteRequest(request: object): void } | undefined;
+}
+
+/**
+ * Collects the timers and messages of one running command, and validates their arguments. They only take effect at
+ * {@link commit}, so a rollback just drops this object.
+ */
+export class Requests implements TimerScheduler, Requester {
+  readonly #command: RequestingCommand;
+  readonly #machine: RegisteredMachine;
+  readonly #group: SchedulingGroup;
+  readonly #own: TimerStore;
+  /** The timers that the running command has scheduled, in order. */
+  readonly #added: Omit<Timer, 'id'>[] = [];
+  readonly #messages: NewMessage[] = [];
+  #messageBytes = 0;
+  /** The weights that the running command adds to the holdings of its user. */
+  #timerWeight = 0;
+  #messageWeight = 0;
+  #cancelledWeight = 0;
+  #cancelled: Set<TimerId> | undefined;
+
+  constructor(command: RequestingCommand) {
+    const { group, machine } = command;
+    this.#command = command;
+    this.#machine = machine;
+    this.#group = group;
+    this.#own = machine.timerStore ?? group.timers;
+  }
+
+  get declaredOwner(): string | undefined {
+    return this.#command.newOwner ?? this.#own.declaredOwner;
+  }
+
+  isOnlyUsedBy(user: string): boolean {
+    return this.#own.isOnlyUsedBy?.(user) === true;
+  }
+
+  formatAddress(): string {
+    return this.#group.messages.formatAddress(this.#address);
+  }
+
+  /** A message has no ID: the result is 0. */
+  schedule(nowMs: number, request: RequestedTimer): TimerId {
+    const { args, delayMs, isReserved = false, method, to } = request;
+    const { obstacles, trace } = this.#command;
+    trace?.noteRequest({ schedule: method, delayMs, args, ...to });
+    if (!Number.isFinite(delayMs) || delayMs < 0) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `schedule: delayMs must be a finite number of at least 0, got ${String(delayMs)}`,
+      );
+    }
+    if (to) {
+      this.#send(to, request);
+      return 0 as TimerId;
+    }
+    const { id, key } = this.#machine;
+    const claimant = getClaimant(obstacles, request);
+    const attributed = attribute(claimant, this, request);
+    // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
+    const principal = isReserved ? withoutQuotas(attributed) : attributed;
+    const call = this.#createCall(this.#machine, key, request);
+    const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
+    obstacles.noteShortage(this.#own.findShortage(uncommitted, claimant.cause, isReserved ? id : undefined));
+    if (principal?.quotas) this.#chargeTimer(claimant, principal, weighCall(call));
+    this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
+    return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
+  }
+
+  #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
+    const { quotas } = this.#group;
+    const { obstacles } = this.#command;
+    const hasOtherPayer = payer.id !== claimant.principal?.id;
+    const claim = hasOtherPayer ? { ...claimant, principal: payer } : claimant;
+    // A cancelled timer only makes room in the quota that has paid for it.
+    const weight = this.#timerWeight + addedWeight - (hasOtherPayer ? 0 : this.#cancelledWeight);
+    const place = this.#machine.key === undefined ? 'machineTimers' : 'entityTimers';
+    const shortage =
+      quotas.findShortage(claim, 'timers', weight) ?? quotas.findShortage(claim, place, weight, this.#own);
+    if (hasOtherPayer) obstacles.nextPayer = shortage ? undefined : payer.id;
+    obstacles.noteShortage(shortage);
+    this.#timerWeight += addedWeight;
+  }
+
+  cancel(id: TimerId): boolean {
+    const { messages } = this.#group;
+    const { obstacles, trace } = this.#command;
+    trace?.noteRequest({ cancel: id });
+    if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
+    const timer =
+      this.#added[id - this.#own.getNextId(this.#machine.id)] ??
+      this.#own.find(this.#machine.id, id) ??
+      messages.findTimer(this.#address, id);
+    if (!timer) return false;
+    (this.#cancelled ??= new Set()).add(id);
+    if (getUser(timer.principal) === getUser(obstacles.claimant.principal))
+      this.#cancelledWeight += weighCall(timer);
+    return true;
+  }
+
+  /**
+   * The arguments of the running command's messages, and of its timers that do not replace a cancelled one.
+   */
+  get requestedArguments(): readonly Uint8Array[] {
+    return [...this.#added.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
+  }
+
+  /** The messages that the running command has sent. */
+  get messages(): readonly NewMessage[] {
+    return this.#messages;
+  }
+
+  /** Adds the timers, cancellations and messages of the running command to a digest. */
+  addRequestsTo(digest: Digest): void {
+    for (const { args, dueMs, operation } of this.#added)
+      digest.addNumber(dueMs).addWord(operation).addBytes(args);
+    for (const { args, machine, operation } of this.#messages)
+      digest.addWord(machine).addWord(operation).addBytes(args);
+    if (!this.#cancelled) return;
+    // The order has no effect, and may follow a derived field.
+    for (const id of [...this.#cancelled].toSorted((one, other) => one - other)) digest.addNumber(id);
+  }
+
+  commit(): void {
+    const { messages } = this.#group;
+    for (const timer of this.#added) this.#own.add(timer);
+    this.#cancelled?.forEach((id) => {
+      if (!this.#own.cancel(this.#machine.id, id)) messages.cancelTimers(this.#address, id);
+    });
+    if (this.#messages.length > 0) messages.send(this.#messages, this.#address);
+  }
+
+  get #address(): Address {
+    return { machine: this.#machine.id, key: this.#machine.key };
+  }
+
+  #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
+    const { machines, messages, quotas } = this.#group;
+    const { obstacles } = this.#command;
+    // This error is not transient: a letter that waited for a removed machine would block its mailbox.
+    machines.assertNameNotRemoved(machine);
+    const receiver = obstacles.demand(() => machines.getReceiver(machine));
+    const claimant = getClaimant(obstacles, request);
+    const message = Object.assign(this.#createCall(receiver, key, request), {
+      key,
+      principal: attribute(claimant, this, request),
+      reply:
+        request.reply &&
+        Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address, {
+          isDeferred: request.reply.isDeferred,
+        }),
+      isGuarded: request.isGuarded,
+    });
+    const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
+    const weight = this.#messageWeight + weighCall(message);
+    obstacles.noteShortage(messages.findShortage(message, uncommitted, claimant.cause, this.#address));
+    obstacles.noteShortage(quotas.findShortage(claimant, 'messages', weight));
+    if (claimant.principal?.quotas && obstacles.canRollBack)
+      obstacles.debt ??= quotas.findDebt(claimant, {
+        argumentBytes: message.args.length,
+        totalWeight: weight,
+        addsData: receiver.addsData?.get(request.method),
+      });
+    this.#messageWeight = weight;
+    // After a shortage, the command only continues to be measured, so its arguments need not take memory.
+    this.#messages.push(obstacles.shortage ? { ...message, args: NO_BYTES } : message);
+    this.#messageBytes = uncommitted.bytes;
+  }
+
+  #createCall(
+    receiver: Receiver,
+    key: string | undefined,
+    { args, method, to }: Omit<RequestedTimer, 'delayMs'>,
+  ): Call {
+    const { id: machine, name } = receiver;
+    const verb = to ? 'send' : 'schedule';
+    const refuse = (problem: string): never => {
+      throw new DecoraftError('InvalidArgument', `${verb}: ${problem}`);
+    };
+    if (receiver.entityOptions) checkEntityKey(name, key);
+    else if (key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
+    const table = this.#group.machines.findTable(machine) ?? receiver;
+    // The ID comes from the code of the caller: the receiver may have another name in each build.
+    const id = to ? operationId(to.firstName) : findCommand(receiver, method)?.id;
+    const missing = (): never => refuse(`machine ${name} has no @cmd ${method}`);
+    // The receiver may get the command with a release that is not active yet.
+    const operation =
+      table.operations.get(id ?? missing()) ??
+      findCommand(table, method) ??
+      this.#command.obstacles.demand(missing);
+    if (operation.kind !== 'cmd') missing();
+    const where = `${name}.${operation.name}`;
+    const all = key === undefined ? args : [key, ...args];
+    let encoded: Uint8Array;
+    try {
+      encoded = this.#group.codec.encode(all);
+    } catch (cause) {
+      const message = `${verb} ${where}: the arguments cannot be encoded: ${getErrorMessageWithoutCode(cause)}`;
+      throw new DecoraftError('InvalidArgument', message, { cause });
+    }
+    // Second, because only the codec limits the work for cycles and shared objects.
+    checkArguments(operation, table.types, all, where);
+    return { machine, operation: operation.id as OperationId, args: encoded };
+  }
+}
+
+/** Returns the principal and the cause that count for a request. A workflow may name another principal. */
+function getClaimant(
+  { claimant }: Obstacles,
+  { onBehalfOf: principal }: RequestedTimer,
+): Obstacles['claimant'] {
+  return principal ? { ...claimant, principal, cause: 'message' } : claimant;
+}
+
+function findCommand({ operations }: CallTable, name: string): Operation | undefined {
+  return [...operations.values()].find((each) => each.kind === 'cmd' && each.name === name);
+}

@@ -1,0 +1,43 @@
+import { isEvent } from '../../api/event.js';
+import { isState } from '../../state/machine-state.js';
+import type { OpenTables, TableOpener } from '../execution/open-tables.js';
+import type { InstanceKeys, Instances } from './instances.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+
+export type InspectedTable = ReturnType<OpenTables['get']>;
+
+/** Shows the state of a machine to an operator. Valid until the next entry is applied. */
+export interface StateInspector {
+  readonly name: string;
+  readonly className: string;
+  /** `undefined` for a single machine. */
+  readonly entities: InstanceKeys | undefined;
+  /** Returns the fields themselves, which must not be changed; `undefined` for an unknown entity. */
+  readonly readFields: (key: string | undefined) => Readonly<Record<string, unknown>> | undefined;
+  /** Returns the other fields, by name. */
+  readonly readTables: (key: string | undefined) => ReadonlyMap<string, InspectedTable>;
+}
+
+export function createInspector(
+  machine: RegisteredMachine,
+  instances: Instances,
+  tables: TableOpener,
+): StateInspector {
+  return {
+    name: machine.name,
+    className: machine.table.machine,
+    entities: instances.keys,
+    readTables(key) {
+      const open = tables.open(instances.read(key));
+      return new Map(machine.tables.map((name) => [name, open!.get(name)]));
+    },
+    readFields(key) {
+      if (instances.keys?.exists(key) === false) return undefined;
+      const { instance } = instances.read(key);
+      const fields = Object.entries(instance).filter(
+        ([name, value]) => isState(machine, name) && !isEvent(value),
+      );
+      return Object.fromEntries(fields);
+    },
+  };
+}

@@ -1,0 +1,86 @@
+import type { MachineDecoder } from '../../state/machine-decoder.js';
+import type { Invocation, RunningCommand } from '../execution/running-command.js';
+import type { PausableWork } from '../common/pausable.js';
+import type { Session } from '../sessions/sessions.js';
+import type { MachineView } from '../execution/machine-views.js';
+import type { ActivatedOperations } from '../machines/machine-versions.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { TimerStore } from '../timers/timers.js';
+import type { Usage } from '../common/shortage.js';
+
+/** The instance that a `Transaction` changes, with the steps that its store adds to each phase. */
+export interface Participant {
+  readonly machine: RegisteredMachine;
+  /** Follows each run of the method, also on a copy, while the fields can still be undone. May throw. */
+  inspect?(command: RunningCommand): void;
+  /** Checks the final fields. If this throws, {@link rollBack} must restore them. */
+  prepare?(command: RunningCommand): void;
+  commit?(command: RunningCommand): void;
+  rollBack?(): void;
+}
+
+/** The members of a `Transaction` that exist before its instance is awake. */
+export type NewTransaction = Pick<RunningCommand, 'obstacles' | 'position'>;
+
+/** The keys of a machine that has one instance per key. */
+export interface InstanceKeys {
+  readonly count: number;
+  /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
+  exists(key: unknown): boolean;
+  /** Returns a copy of an instance, whose changes have no effect. */
+  copy(key: string): RegisteredMachine;
+  /** See `LIST_KEYS`. */
+  readonly listKeys: (prefix: string, after: string) => readonly string[];
+  /** Returns the estimated size of an instance's state. */
+  readonly getBytes: (key: string) => number;
+  /** Returns how much of its quotas a user has filled with these instances. */
+  getUsage(user: string): Usage;
+  /** The `storedBytes` of all users together. */
+  readonly userBytes: number;
+  /** Returns the first users that have any usage. */
+  listUsers(limit: number): readonly string[];
+  /** Returns the timers of an instance, without running its code. Throws like {@link exists}. */
+  getTimers(key: string): TimerStore;
+}
+
+/** Holds the state of one machine: a single instance, which ignores every `key`, or one instance per key. */
+export interface Instances {
+  /** Set if the first argument of every call is a key. */
+  readonly keys?: InstanceKeys;
+  /** Returns an instance for work outside of the log. Valid until the next call. */
+  read(key: unknown): RegisteredMachine;
+  /**
+   * Does the work before a command that every replica must do, even one that then skips the call. Returns the function
+   * that wakes the instance, which may run the user's code, and so belongs within the call.
+   */
+  prepareChange(invocation: Invocation, transaction: NewTransaction): () => Participant;
+  /**
+   * Calls `release` for the instances that may hold items of an ended session, about `limit` items in all.
+   *
+   * @returns Whether any instance holds more. So does `release`.
+   */
+  endSession(
+    ended: Session,
+    limit: number,
+    release: (limit: number, key?: string) => PausableWork<boolean>,
+  ): PausableWork<boolean>;
+
+  /** Returns the current state, for a snapshot. Later commands must not affect it. */
+  openView(): MachineView;
+  /**
+   * Validates a state for the given class, and returns the function that installs it.
+   *
+   * @param stored `undefined` for the initial state.
+   * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
+   */
+  decode(version: RegisteredMachine, table?: ActivatedOperations, stored?: MachineDecoder): () => void;
+  /** Called when the whole replica is restored. */
+  restored?(): void;
+  /** Called when the machine has left a discarded evaluation of its code. */
+  reloaded?(): void;
+
+  /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
+  beforeSwitch(isOtherClass: boolean): void;
+  /** Called when the group has activated other code. @param before See `hashBehaviour`. */
+  behaviourChanged?(before: number): void;
+}

@@ -1,0 +1,306 @@
+import {
+  DecoraftError,
+  forbidContext,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  isDeeperThan,
+  isThenable,
+  MAX_ARGUMENT_DEPTH,
+  type Principal,
+  readUserValue,
+} from '../../../base/index.js';
+import {
+  type ArgumentsEncoder,
+  type CallTarget,
+  checkArguments,
+  createArgumentsEncoder,
+  type Operation,
+  parseInput,
+  prependContractHash,
+  readCall,
+  readContractHash,
+} from '../../../protocol/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import { ABORTED } from '../../state/undo-log.js';
+import type { Instances } from './instances.js';
+import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+import type { CommandMethod, CommandObserver, Invocation } from '../execution/running-command.js';
+import type { UserCall, UserCalls } from '../execution/user-calls.js';
+import { reportBug } from '../../state/bugs.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { PROCESS_SOURCES } from '../../realm/sources.js';
+
+/** Arguments take space on the stack, whose free size differs between replicas. */
+const MAX_ARGUMENTS = 10_000;
+
+/** Describes a command or query for the limits of the node. */
+export function describeCommand(
+  method: CommandMethod,
+  key: string | undefined,
+  args: Uint8Array,
+  { hasFullLimit, principal, session }: Pick<UserCall, 'hasFullLimit' | 'principal' | 'session'>,
+): UserCall {
+  return {
+    machine: method.machine,
+    method: method.where,
+    key,
+    principal,
+    session,
+    args,
+    reader: method,
+    hasFullLimit,
+  };
+}
+
+export interface BoundOperationOptions {
+  readonly calls: UserCalls;
+  readonly machine: RegisteredMachine;
+  readonly instances: Instances;
+  /** The table that contains the operation. */
+  readonly table: CallTable;
+  readonly operation: Operation;
+  readonly newest: Operation | undefined;
+  readonly codec: ValueCodec;
+  readonly observer: CommandObserver | undefined;
+}
+
+interface Input {
+  /** Names the schemas in the report of a fault. */
+  readonly where: string;
+  readonly encode: ArgumentsEncoder | undefined;
+  /** The output or the error, by the arguments of each pending request. */
+  readonly results: WeakMap<Uint8Array, Uint8Array | DecoraftError>;
+}
+
+/**
+ * An operation of a registered machine, with everything that is the same for all its calls. Valid until the
+ * group activates another table or restores a snapshot.
+ */
+export class BoundOperation implements CommandMethod, CallTarget {
+  readonly machine: RegisteredMachine;
+  readonly instances: Instances;
+  readonly operation: Operation;
+  readonly types: CallTable['types'];
+  /** The activated name, for messages: they must be equal on all replicas. */
+  readonly name: string;
+  readonly where: string;
+  readonly observer: CommandObserver | undefined;
+  /** The same operation in the class of this build, which may have renamed it. */
+  readonly own: Operation;
+  /** The same operation in the newest class, which may make it internal before the group has upgraded. */
+  readonly newest: Operation;
+  readonly #readOptions: Parameters<typeof readCall>[2];
+  readonly #codec: ValueCodec;
+  readonly #calls: UserCalls;
+  /** Set if the method has `input` schemas. */
+  readonly #input: Input | undefined;
+
+  constructor({
+    calls,
+    codec,
+    instances,
+    machine,
+    newest,
+    observer,
+    operation,
+    table,
+  }: BoundOperationOptions) {
+    this.instances = instances;
+    this.machine = machine;
+    this.operation = operation;
+    this.types = table.types;
+    this.name = operation.name;
+    this.where = `${machine.name}.${operation.name}`;
+    this.observer = observer;
+    this.own = machine.operations.get(operation.id) ?? operation;
+    this.newest = newest ?? this.own;
+    this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
+    this.#codec = codec;
+    this.#calls = calls;
+    this.#input = machine.inputs.get(operation.id) && {
+      where: `the input schema of ${this.where}`,
+      encode: createArgumentsEncoder(operation, this.types),
+      results: new WeakMap(),
+    };
+  }
+
+  /**
+   * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without
+   * schemas, `args` itself. Runs them only once for each request, however often it is checked.
+   *
+   * @param onRefused Returns the result for arguments that the schemas refuse. By default, that throws.
+   * @throws DecoraftError Like {@link readNew} and `parseInput`.
+   */
+  parse(args: Uint8Array, principal: Principal | undefined, onRefused?: () => Uint8Array): Uint8Array {
+    const input = this.#input;
+    if (!input) return args;
+    let result = input.results.get(args);
+    if (!result) {
+      try {
+        const call = { machine: this.machine, method: input.where, principal, args, reader: this };
+        const output = this.#calls.runLocal(call, () => this.#runSchemas(this.readNew(args)));
+        result = this.#encodeOutput(input, output, args);
+      } catch (thrown) {
+        result = DecoraftError.from(thrown);
+      }
+      input.results.set(args, result);
+    }
+    if (result instanceof Uint8Array) return result;
+    if (onRefused) return onRefused();
+    throw result;
+  }
+
+  #runSchemas(args: readonly unknown[]): readonly unknown[] {
+    const { machine, operation } = this;
+    // The group may not have activated the latest parameters of this build yet.
+    const parameters = machine.inputs
+      .get(operation.id)!
+      .filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
+    try {
+      return runInRealm(findRealm(this.machine.instance), PROCESS_SOURCES, () =>
+        parseInput(parameters, args, this.where),
+      );
+    } catch (thrown) {
+      reportBug(this.machine, this.name, thrown);
+      throw thrown;
+    }
+  }
+
+  /** Checks that every replica can decode the output, and keeps the contract of the caller. */
+  #encodeOutput({ encode }: Input, output: readonly unknown[], args: Uint8Array): Uint8Array {
+    try {
+      const declared = checkArguments(this.operation, this.types, output, this.where);
+      const encoded = encode?.(declared) ?? this.#codec.encode(declared);
+      const hash = readContractHash(args);
+      return this.check(hash === undefined ? encoded : prependContractHash(hash, encoded));
+    } catch (cause) {
+      const message = `${getErrorMessageWithoutCode(cause)}, in the output of the input schema; make the schema return the type of the parameter`;
+      throw new DecoraftError('InvalidArgument', message, { cause });
+    }
+  }
+
+  /**
+   * Decodes and validates the arguments of a call that has just arrived, and drops their undeclared
+   * properties.
+   *
+   * @throws DecoraftError `SchemaMismatch` or `InvalidArgument`
+   */
+  readNew(args: Uint8Array): readonly unknown[] {
+    return readCall(this, args, { decode: this.#decode });
+  }
+
+  /**
+   * Like {@link readNew}, but returns the bytes to log: `args` itself, unless it has undeclared properties.
+   */
+  check(args: Uint8Array): Uint8Array {
+    // Only MessagePack can hold undeclared properties.
+    let decoded: unknown;
+    const decode = (bytes: Uint8Array): unknown => (decoded = this.#codec.decode(bytes));
+    const declared = readCall(this, args, { decode, isCheckOnly: true });
+    if (isDeeperThan(MAX_ARGUMENT_DEPTH, decoded)) {
+      const message = `${this.where}: the arguments are more than ${MAX_ARGUMENT_DEPTH} levels deep; flatten them`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    if (decoded === undefined || decoded === declared) return args;
+    const hash = readContractHash(args);
+    const encoded = this.#codec.encode(declared);
+    return hash === undefined ? encoded : prependContractHash(hash, encoded);
+  }
+
+  /** Like {@link readNew}, for a call that was accepted earlier. */
+  readonly read = (args: Uint8Array): readonly unknown[] => readCall(this, args, this.#readOptions);
+
+  /** Whether {@link read} succeeds. */
+  accepts(args: Uint8Array): boolean {
+    try {
+      this.read(args);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Finds the instance of a command. Throws like {@link read}. */
+  toInvocation(args: Uint8Array): Invocation {
+    if (!this.instances.keys) return { method: this, key: undefined, args };
+    // Read for the key, and used by the first attempt. Each attempt needs its own copy.
+    const unused = [this.read(args)];
+    const run = (self: RegisteredMachine): Uint8Array => this.call(self, unused.pop() ?? this.read(args));
+    const { machine, name, observer, read, where } = this;
+    return { method: { machine, name, where, observer, read, run }, key: unused[0]![0] as string, args };
+  }
+
+  /** A method may keep or change its arguments, so each run decodes its own. */
+  run(self: RegisteredMachine, args: Uint8Array): Uint8Array {
+    return this.call(self, this.read(args));
+  }
+
+  /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
+  call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
+    if (args.length > MAX_ARGUMENTS) {
+      const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
+    if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
+    if (typeof result !== 'object') return this.#codec.encode(result);
+    return readUserValue(() => this.#codec.encode(result));
+  }
+
+  readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);
+}
+
+/** Calls a hook that runs like a command. Throws like {@link callMethod}. */
+export function callHook(
+  self: RegisteredMachine,
+  name: 'beforeErasure' | 'sessionEnded',
+  args: readonly unknown[],
+): unknown {
+  const where = `${self.name}.${name}`;
+  const result = callMethod(self, name, args, where);
+  if (isThenable(result)) throw createPromiseError(where, 'it');
+  return result;
+}
+
+/** Returns the method or event of that name. */
+export function getMachineMember({ instance }: RegisteredMachine, name: string): unknown {
+  return (instance as unknown as Record<string, unknown>)[name];
+}
+
+type Method = (...args: readonly unknown[]) => unknown;
+
+/**
+ * Calls a user's method. Errors that it throws keep their message, code and data.
+ *
+ * @throws DecoraftError `CommandRejected`
+ */
+function callMethod(self: RegisteredMachine, name: string, args: readonly unknown[], where: string): unknown {
+  try {
+    const method = getMachineMember(self, name) as Method;
+    return forbidContext(where, () => method.apply(self.instance, args as unknown[]));
+  } catch (thrown) {
+    if (thrown === ABORTED) throw thrown;
+    throw toRejection(thrown, where);
+  }
+}
+
+/** Returns the error that callers receive for an error of the user's code. */
+export function toRejection(thrown: unknown, where: string): DecoraftError {
+  const message = `${where}: ${getErrorMessage(thrown)}`;
+  return new DecoraftError('CommandRejected', message, { cause: thrown, data: getErrorData(thrown) });
+}
+
+/** The parts of an error that are sent to the caller: its message and, if present, `code` and `data`. */
+function getErrorData(thrown: unknown): Readonly<Record<string, unknown>> {
+  if (!(thrown instanceof Error)) return { message: String(thrown) };
+  const { code, data } = thrown as { code?: unknown; data?: unknown };
+  return {
+    message: thrown.message,
+    ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
+    ...(data === undefined ? {} : { data }),
+  };
+}
+
+function createPromiseError(where: string, what: string): DecoraftError {
+  return new DecoraftError('CommandRejected', `${where} returned a promise: ${what} must be synchronous`);
+}

@@ -1,0 +1,47 @@
+import { rethrowFault } from '../../../base/index.js';
+import type { MachineId } from '../../../protocol/index.js';
+import { type CodeReloader, isOwnMachine, type UserCall } from '../execution/user-calls.js';
+import type { MachineRegistry } from './machine-registry.js';
+
+/** Decides when the machines of one replica move to freshly evaluated code: directly before their next call. */
+export class Reloader implements CodeReloader {
+  readonly #core: { readonly machines: MachineRegistry };
+  /**
+   * The instances whose hooks have failed to pass their state on. They continue with their old code, because they have
+   * the only copy of that state. Another try before each call could take a whole time limit.
+   */
+  readonly #stuck = new WeakSet<object>();
+
+  constructor(core: { readonly machines: MachineRegistry }) {
+    this.#core = core;
+  }
+
+  discard(id: MachineId): void {
+    const machine = this.#core.machines.find(id);
+    if (!machine) return;
+    machine.discardCode();
+    this.#stuck.delete(machine.active.instance);
+  }
+
+  discardAll(): void {
+    for (const machine of this.#core.machines.registered())
+      if (!isOwnMachine({ machine })) this.discard(machine.id);
+  }
+
+  maybeReload(id: MachineId, limit?: (call: UserCall, work: () => void) => void): void {
+    const { machines } = this.#core;
+    const machine = machines.find(id);
+    if (!machine?.needsReload || this.#stuck.has(machine.active.instance)) return;
+    const { active } = machine;
+    const reload = (): void => machine.reload({ keepsState: true });
+    try {
+      if (limit) limit({ machine: active, method: `the reload of ${active.name}`, isLarge: true }, reload);
+      else reload();
+    } catch {
+      // The hook has reported its bug, or the supervisor its fault.
+      rethrowFault();
+      this.#stuck.add(active.instance);
+    }
+    machines.getInstances(id).reloaded?.();
+  }
+}

@@ -1,0 +1,31 @@
+import type { LoggedPrincipal } from '../../../base/index.js';
+import type { GroupRows } from '../../../rows/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { LiveResults } from '../execution/live-queries.js';
+import type { UserCalls } from '../execution/user-calls.js';
+import type { ApplyEffects } from '../common/entry-result.js';
+import type { MachineRegistry } from './machine-registry.js';
+import type { Features } from './seams.js';
+import type { AgreedLimits } from '../sessions/sessions.js';
+import type { SemanticsSource } from '../../semantics/versions.js';
+
+/**
+ * The members of `ReplicaCore` that its messages, tables, indexes and quotas use. These parts cannot import the
+ * class itself, because it imports them.
+ */
+export interface ReplicaContext extends SemanticsSource {
+  readonly codec: ValueCodec;
+  readonly limits: AgreedLimits;
+  readonly machines: MachineRegistry;
+  readonly rows: GroupRows;
+  readonly calls: UserCalls;
+  readonly live: LiveResults;
+  readonly effects: ApplyEffects;
+  readonly features: Pick<Features, 'ownership' | 'pausedMachines'>;
+  /** The log time, in milliseconds since 1970. */
+  readonly time: number;
+  /** The index of the entry being applied; between entries, that of the last one. */
+  readonly visibleIndex: number;
+  /** The principal of the entry being applied. */
+  readonly principal: LoggedPrincipal | undefined;
+}

@@ -1,0 +1,271 @@
+/**
+ * The seams between the core of a replica and its features. A feature imports the core; the core only calls
+ * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
+ */
+import type { CheckAccess, Ledger, Principal, RowKey } from '../../../base/index.js';
+import type {
+  Call,
+  ChildGroup,
+  MachineId,
+  Operation,
+  Outcome,
+  Proposal,
+  SessionId,
+  SubscribeProposal,
+} from '../../../protocol/index.js';
+import type { RunningCommand, Trace } from '../execution/running-command.js';
+import type { Backlog, Message } from '../common/delivery.js';
+import type { EventSink } from '../events/event-sink.js';
+import type { Instances } from './instances.js';
+import type { ActivatedOperations } from '../machines/machine-versions.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { PausableWork } from '../common/pausable.js';
+import type { Session } from '../sessions/sessions.js';
+import type { Section } from '../common/sections.js';
+import type { VersionedMachine } from '../machines/versioned-machine.js';
+import type { DebtHolding } from '../execution/debts.js';
+import type { Holding } from '../common/shortage.js';
+import type { AccessObserver } from '../../state/object-graph.js';
+import type { UndoLog } from '../../state/undo-log.js';
+
+/**
+ * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
+ * Unless noted otherwise, they run while an entry is applied, must be deterministic, and must not throw.
+ */
+export interface Feature {
+  /** The kinds of entries that it applies. The result or error of a handler is the outcome of the entry. */
+  readonly entries?: EntryHandlers;
+  readonly calls?: SystemCalls;
+  readonly events?: EventSink;
+  readonly section?: Section;
+  readonly ownership?: Ownership;
+  readonly guard?: Guard;
+  readonly holder?: Holder;
+  /**
+   * The machines whose timers and messages must not run. The feature changes this one set in place, stores it in
+   * snapshots, and calls `Messages.wakeResumed` after a removal.
+   */
+  readonly pausedMachines?: ReadonlySet<MachineId>;
+  /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
+  readonly openMeter?: (transaction: BegunTransaction) => CommandMeter | undefined;
+  readonly commandVerifier?: CommandVerifier | undefined;
+  readonly queryVerifier?: QueryVerifier | undefined;
+  /** The log time at which {@link runDue} has work. Read for every entry. */
+  readonly nextDueMs?: number;
+  /**
+   * Runs after the due timers of an entry, before its proposal.
+   *
+   * @param limit How many items to handle.
+   * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
+   */
+  runDue?(limit: number, isIdle: boolean): PausableWork | void;
+  /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
+  host?(machine: VersionedMachine): Instances | undefined;
+  /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
+  restored?(): void;
+  sessionOpened?(session: Session): void;
+  /** Called when an ended session has released everything that it held. */
+  sessionRemoved?(id: SessionId): void;
+  /** Limits, activated versions or the events that a sink takes may have changed. */
+  settingsChanged?(): void;
+  /** Frees memory that the groups of a node share. Called outside of the log. */
+  close?(): void;
+}
+
+export type EntryHandlers = {
+  readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { readonly kind: Kind }) => EntryResult;
+};
+
+/** A handler is one step of its entry. If it has several calls of the user's code, it returns further steps. */
+export type EntryResult = Uint8Array | PausableWork<Uint8Array> | void;
+
+/** Handles the calls of a system machine. Its class only declares their arguments and roles. */
+export interface SystemCalls {
+  readonly machine: MachineId;
+  /** Takes the place of `CommandRunner.run`. */
+  run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome;
+  /** Takes the place of `CallChecker.check`. Runs on the leader only, as do the other methods. */
+  check<Checked extends Call>(call: Checked, context: CheckContext): Checked;
+  /** Takes the place of `CallChecker.findFirstUse`. */
+  findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined;
+  /** Adds to `CallChecker.checkSubscription`. */
+  checkSubscription?(parameters: readonly unknown[], checkAccess: CheckAccess): void;
+}
+
+/** The circumstances of a call that has just arrived. */
+export interface CheckContext {
+  readonly kind: 'cmd' | 'sub';
+  /** By default, everything is allowed. */
+  readonly checkAccess?: CheckAccess | undefined;
+  /** The owner of the call's session. */
+  readonly principal?: Principal | undefined;
+  /**
+   * Whether the call repeats a command that has run. Its caller must receive the first reply, whatever the
+   * schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
+   */
+  readonly isApplied?: boolean;
+}
+
+/** A call that needs the group to activate this build of a machine. */
+export interface FirstUse {
+  readonly machine: MachineId;
+  /** Describes the call, for messages. */
+  readonly name: string;
+}
+
+/** Defines which keys and sessions this group serves, if it shares them with other groups. */
+export interface Ownership {
+  /** Whether other groups may send calls to this one. */
+  readonly hasNeighbours: boolean;
+  /** False while the state of the group is still arriving from another. No code of a machine may run then. */
+  readonly isReady: boolean;
+  /** Whether keys have moved to other groups, with their subscriptions. */
+  readonly hasHandedOver: boolean;
+  /** The groups that have received those keys. */
+  readonly children: readonly ChildGroup[];
+  readonly holdsAnyKey: boolean;
+  holds(key: string): boolean;
+  /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
+  assertHolds(key: string): void;
+  /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
+  assertReady(session?: SessionId): void;
+  /** Must be called before the state of a key changes. */
+  noteChange(machine: MachineId, key: string): void;
+  /** Must be called when a row of a table changes. */
+  noteRowChange(machine: MachineId, row: RowKey): void;
+  /** Returns the operations of a machine that only another group runs, by the hash of any of its names. */
+  findRemote(machine: MachineId): ActivatedOperations | undefined;
+  /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
+  findRoute(key: string | undefined): string | undefined;
+  /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
+  getOutgoing(neighbour?: string): Backlog;
+  forward(neighbour: string, message: Message): void;
+  readonly backlogs?: UserBacklogs;
+  /** Whether the machines that this class may send messages to are active in the other groups. */
+  mayActivate(own: RegisteredMachine): boolean;
+}
+
+/** The messages of users that are in other groups, or on their way there. */
+export interface UserBacklogs {
+  /** The messages that no neighbour has confirmed yet. */
+  readonly outgoing: Pick<Ledger, 'entries' | 'get' | 'total'>;
+  /** Returns the highest result of `GroupLedger.getExhausted` that another group has reported, or 0. */
+  getRemote(user: string): number;
+  /** The same for `GroupLedger.getOverdrawn`. */
+  getRemoteDebt(user: string, holding: DebtHolding): number;
+  /** Updates the reports of this group at once. */
+  review(): void;
+}
+
+const OWNS_EVERYTHING: Ownership = {
+  hasNeighbours: false,
+  isReady: true,
+  hasHandedOver: false,
+  children: [],
+  holdsAnyKey: true,
+  holds: () => true,
+  assertHolds() {},
+  assertReady() {},
+  noteChange() {},
+  noteRowChange() {},
+  findRemote: () => undefined,
+  findRoute: () => undefined,
+  getOutgoing: () => ({ count: 0, bytes: 0 }),
+  forward() {},
+  mayActivate: () => true,
+};
+
+/** Decides which callers may use the instance of a key. Its checks throw `PermissionDenied`. */
+export interface Guard {
+  /** Checks a call whose roles have matched, as far as the state of this node allows. Runs outside of the log. */
+  admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void;
+  /** Checks the command of a client just before it runs. */
+  checkCommand(instance: RegisteredMachine, name: string, caller: Principal): void;
+  /** Checks a call that the group makes for a user. No roles have been checked, and it may be internal. */
+  checkDelegated(
+    instance: RegisteredMachine,
+    method: Pick<Operation, 'kind' | 'name'>,
+    user: Principal,
+  ): void;
+  /** Checks a subscription just before it begins. */
+  checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
+  /** Whether a change of the instance may end subscriptions. */
+  hasSubscribersToCheck(instance: RegisteredMachine): boolean;
+  /** Checks those subscribers after a command has succeeded, before its events are published. */
+  changed(instance: RegisteredMachine): void;
+}
+
+/** Keeps data for users, and reports the amounts to the ledger of the group. */
+export interface Holder {
+  getUsed(user: string, holding: Holding): number;
+  /** Returns the sum over all users. */
+  getTotal(holding: Holding): number;
+  listUsers(): Iterable<string>;
+}
+
+/** The members of a `Transaction` that has begun. */
+export type BegunTransaction = Pick<RunningCommand, 'invocation' | 'machine' | 'obstacles' | 'position'>;
+
+/** Charges the data that one command adds. */
+export interface CommandMeter {
+  readonly observer: AccessObserver | undefined;
+  /** Whether the command must run without an undo log. */
+  readonly needsCheckpoint: boolean;
+  /** Called before a run without an undo log. */
+  beforeCheckpoint(): void;
+  /** Called after the method, with its undo log if it has one. Throws to roll the command back. */
+  verify(command: RunningCommand, log?: UndoLog): void;
+  commit(command: RunningCommand): void;
+}
+
+export interface VerifiedTransaction extends BegunTransaction {
+  /** Runs the method on a copy of the instance, without an undo log. Its output has no effect. */
+  runOnCopy(copy: RegisteredMachine, trace?: Trace): RunningCommand;
+}
+
+/** Looks for mistakes in commands, on this node only. */
+export interface CommandVerifier {
+  /** Calls `perform` once, which runs the method on its instance. Throws what that throws. */
+  run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void;
+}
+
+/** Looks for mistakes in queries, on this node only. */
+export interface QueryVerifier {
+  /** Returns or throws what `query` does, unless it finds a mistake. */
+  run<Result>(machine: RegisteredMachine, operation: Pick<Operation, 'name'>, query: () => Result): Result;
+}
+
+/** The features of a replica, indexed by seam, so that a command visits none that it does not need. */
+export class Features {
+  readonly all: Feature[] = [];
+  readonly entries: EntryHandlers = {};
+  readonly calls = new Map<MachineId, SystemCalls>();
+  readonly sinks: EventSink[] = [];
+  ownership = OWNS_EVERYTHING;
+  pausedMachines: ReadonlySet<MachineId> = new Set();
+  readonly holders: Holder[] = [];
+  openMeter: Feature['openMeter'];
+  guard: Guard | undefined;
+  commandVerifier: CommandVerifier | undefined;
+  queryVerifier: QueryVerifier | undefined;
+
+  add(feature: Feature): void {
+    const { calls, commandVerifier, entries, events, holder, ownership, pausedMachines, queryVerifier } =
+      feature;
+    this.all.push(feature);
+    Object.assign(this.entries, entries);
+    if (calls) this.calls.set(calls.machine, calls);
+    if (events) this.sinks.push(events);
+    if (ownership) this.ownership = ownership;
+    if (holder) this.holders.push(holder);
+    if (pausedMachines) this.pausedMachines = pausedMachines;
+    this.openMeter ??= feature.openMeter;
+    this.guard ??= feature.guard;
+    this.commandVerifier ??= commandVerifier;
+    this.queryVerifier ??= queryVerifier;
+  }
+
+  settingsChanged(): void {
+    for (const feature of this.all) feature.settingsChanged?.();
+  }
+}

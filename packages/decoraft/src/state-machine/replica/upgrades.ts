@@ -1,0 +1,205 @@
+import { DecoraftError } from '../../base/index.js';
+import {
+  encodeOperationTable,
+  type MachineDefinition,
+  type MachineId,
+  type UpgradeMachinesProposal,
+} from '../../protocol/index.js';
+import type { GroupRows } from '../../rows/index.js';
+import { digestFields } from '../state/value-digest.js';
+import type { LiveResults } from './execution/live-queries.js';
+import { CallFailed, type UserCalls } from './execution/user-calls.js';
+import {
+  type ApplyEffects,
+  type MachineUpgraded,
+  type MigrationFailed,
+  SUSPENDED,
+} from './common/entry-result.js';
+import type { Subscriptions } from './events/subscriptions.js';
+import type { PausableWork } from './common/pausable.js';
+import type { Features } from './registry/seams.js';
+import type { TableStores } from './tables/table-stores.js';
+import type { MachineRegistry } from './registry/machine-registry.js';
+import { markRollback, toActivatedOperations } from './machines/machine-versions.js';
+import type { RegisteredMachine } from './machines/registration.js';
+import { isWithdrawn, ReleaseHistory } from './machines/release-history.js';
+import { describeUpgrade } from './machines/table-changes.js';
+import { encodeMachineState } from '../state/machine-state.js';
+import type { EncodeState } from './machines/migration.js';
+import { encodeWithClass } from './machines/state-rescue.js';
+import { hasOwnSnapshot, trySnapshot } from './registry/own-snapshots.js';
+
+export interface UpgradesOptions {
+  readonly calls: UserCalls;
+  readonly machines: MachineRegistry;
+  readonly subscriptions: Subscriptions;
+  readonly live: LiveResults;
+  readonly effects: ApplyEffects;
+  readonly features: Features;
+  readonly tables: TableStores;
+  readonly rows: GroupRows;
+}
+
+/** Switches machines to the versions that entries activate, with the same result on every replica. */
+export class Upgrades {
+  readonly history = new ReleaseHistory();
+  readonly #options: UpgradesOptions;
+  readonly #machines: MachineRegistry;
+  /** The last table of each machine whose migration has had a fault, as far as this process has applied the log. */
+  readonly #faulty = new Map<MachineId, MachineDefinition['table']>();
+
+  constructor(options: UpgradesOptions) {
+    this.#options = options;
+    this.#machines = options.machines;
+  }
+
+  /** Returns the first entry of a group, which activates the newest version of every machine. */
+  createFirstProposal(): UpgradeMachinesProposal {
+    const machines = Array.from(this.#machines.runnable(), ({ id, name, table, version }) => ({
+      machine: id,
+      name,
+      version,
+      table: encodeOperationTable(table),
+    }));
+    return { kind: 'agree-machines', onlyFirst: true, machines };
+  }
+
+  /**
+   * Whether the group can wait for a call of a new machine before it activates it. Until then, the previous
+   * build can still start. A group with neighbours cannot wait, because they may send such a call.
+   */
+  canWaitForUse(own: RegisteredMachine): boolean {
+    if (this.#options.features.ownership.hasNeighbours || this.#machines.activations.of(own.id)) return false;
+    // A message may wait for any name of a renamed machine, but only the first one counts as missed.
+    return !own.table.names && !this.#machines.missedReceivers.has(own.id);
+  }
+
+  /** Whether the group must not activate a machine: an operator has removed it, or it has old rows. */
+  isBarred(machine: MachineId): boolean {
+    return this.#machines.isRemoved(machine) || this.#options.rows.hidden.has(machine);
+  }
+
+  /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */
+  hasHadFault({ machine, table }: MachineDefinition): boolean {
+    return this.#faulty.get(machine) === table;
+  }
+
+  /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
+  assertRunnable(definition: MachineDefinition): void {
+    this.#machines.select(toActivatedOperations(definition));
+  }
+
+  /**
+   * Must be called before the entry has any effect.
+   *
+   * @throws DecoraftError `SchemaMismatch` if this build cannot run the entry.
+   */
+  assertApplicable(proposal: UpgradeMachinesProposal): void {
+    for (const definition of this.#getApplicable(proposal)) this.assertRunnable(definition);
+  }
+
+  /**
+   * Upgrades machines one after the other. If one fails, it keeps its version and the others continue. Ends the
+   * subscriptions whose clients would not understand the new events.
+   */
+  *activate(proposal: UpgradeMachinesProposal, index: number, timeMs: number): PausableWork {
+    const { calls, effects, features, live, subscriptions } = this.#options;
+    const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
+    for (const definition of this.#getApplicable(proposal)) {
+      let change = yield* calls.step(() => this.#switch(definition, index));
+      if (change.kind === 'migration-failed' && (yield* this.#needsNewSnapshot(definition)))
+        change = yield* calls.step(() => this.#switch(definition, index, encodeWithClass));
+      effects.addEffects([change]);
+      live.invalidateAll();
+    }
+    const { maxKept } = this.#machines.activations.semantics.releases;
+    for (const before of tables) {
+      effects.addNotices(subscriptions.endMismatched(before));
+      const after = this.#machines.activations.of(before.activated.machine)!;
+      if (!proposal.replaces) this.history.add(before, after, timeMs, maxKept);
+      else if (after.release < before.release) this.history.retiredIndex = index;
+    }
+    features.settingsChanged();
+  }
+
+  /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
+  #getApplicable({ machines, onlyFirst, replaces }: UpgradeMachinesProposal): readonly MachineDefinition[] {
+    const { activations } = this.#machines;
+    const allowed = machines.filter(({ machine }) => !this.isBarred(machine));
+    const current = allowed.filter(
+      ({ machine, version }) => (activations.of(machine)?.activated.version ?? 0) <= version,
+    );
+    if (replaces) {
+      const isExpected = machines.every(
+        ({ machine }, at) => (activations.of(machine)?.release ?? 0) === replaces[at],
+      );
+      return isExpected ? current : [];
+    }
+    if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
+    return current.flatMap((definition) => this.#carryRollback(definition) ?? []);
+  }
+
+  /** Adds the part of the active mark that outlasts a deployment. Returns `undefined` for a withdrawn release. */
+  #carryRollback(definition: MachineDefinition): MachineDefinition | undefined {
+    const active = this.#machines.activations.of(definition.machine);
+    const mark = active?.activated.rollback;
+    if (!mark) return definition;
+    const table = toActivatedOperations(definition);
+    if (isWithdrawn(active.activated, table)) return undefined;
+    return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
+  }
+
+  /** Whether the active `snapshot()` of a single machine fails, and that of the new class may take its place. */
+  *#needsNewSnapshot(definition: MachineDefinition): PausableWork<boolean> {
+    const { activations } = this.#machines;
+    const { active } = this.#machines.find(definition.machine)!;
+    const table = toActivatedOperations(definition);
+    // A migration expects the format of the old `snapshot()`.
+    const hasSameFormat =
+      activations.of(active.id)?.activated.version === definition.version && !table.fields;
+    if (!activations.semantics.ownSnapshots.isCorrectable || !hasOwnSnapshot(active) || !hasSameFormat)
+      return false;
+    return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
+  }
+
+  #switch(
+    definition: MachineDefinition,
+    index: number,
+    encode?: EncodeState,
+  ): MachineUpgraded | MigrationFailed {
+    const { activations } = this.#machines;
+    const { machine: id, name, version: to } = definition;
+    const machine = this.#machines.find(id)!;
+    const instances = this.#machines.getInstances(id);
+    const table = toActivatedOperations(definition);
+    const runnable = machine.select(table);
+    const before = activations.of(id);
+    const from = before?.activated.version;
+    // A verdict on the first attempt would also fail a second call with the same name.
+    const method = encode ? `the corrected snapshot of ${name}` : `the migration of ${name}`;
+    const migration = { machine: runnable, method, isLarge: true };
+    try {
+      instances.beforeSwitch(runnable !== machine.active);
+      const isReused = !before && this.#machines.removals.has(id);
+      if (isReused && !instances.keys)
+        this.#options.calls.runLogged(migration, () => machine.restart(runnable, table));
+      // Instances with keys migrate one by one, later.
+      else if (from === undefined || instances.keys) machine.become(runnable, table);
+      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table, encode));
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);
+      const { code, message } = DecoraftError.from(thrown);
+      const { release } = table;
+      return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, release, code, message };
+    }
+    this.#faulty.delete(id);
+    activations.activate(table);
+    // The state comes from a constructor or a migration, which have no undo log.
+    const digest = this.#options.calls.digest.running;
+    if (digest && from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
+    if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
+    if (before) this.#options.tables.switched(before, table);
+    return describeUpgrade(before, table, index);
+  }
+}
