@@ -1,7 +1,9 @@
 /** `ROWS=1000000` moves a larger table. */
 import { SLOT_COUNT } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
-import { expect, it } from 'vitest';
+import { Readable } from 'node:stream';
+import { expect, it, vi } from 'vitest';
+import { MemoryDatabase } from '../../packages/decoraft/src/rows/memory-database.js';
 import { MOVES, STAYS } from '../split/support.js';
 import { TableLog, Words } from './table-log.js';
 
@@ -70,4 +72,48 @@ it('a copy that starts again, as after a restore, keeps no row of its first atte
   const expected = parent.read(summarize);
   while (!child.replica.split.isReady) parent.deliver(child);
   expect(child.read(summarize)).toEqual(expected);
+});
+
+/** Moves all keys, and returns the child. */
+function handOver(parent: TableLog): TableLog {
+  const child = parent.startSplit(0);
+  while (!child.replica.split.isReady) parent.deliver(child);
+  return child;
+}
+
+it('a child does not visit tables that are up to date', () => {
+  expect(handOver(createLog()).settle()).toHaveLength(0);
+});
+
+it('a purge does not read deleted rows again while a snapshot holds them', () => {
+  const parent = new TableLog(() => entities(Words));
+  for (let count = 0; count < 5; count++) parent.run((self) => self.add(1_000));
+  handOver(parent);
+  const view = parent.replica.view();
+  let readCount = 0;
+  // oxlint-disable-next-line typescript/unbound-method
+  const { scan } = MemoryDatabase.prototype;
+  using spy = vi.spyOn(MemoryDatabase.prototype, 'scan');
+  spy.mockImplementation(function* (this: MemoryDatabase, range) {
+    for (const row of scan.call(this, range)) {
+      readCount += 1;
+      yield row;
+    }
+  });
+  parent.settle();
+  view.close();
+  expect(parent.replica.rows.bytes).toBe(0);
+  // Each of the 5,000 words also has an entry in the index.
+  expect(readCount).toBeLessThan(11_000);
+});
+
+it('a replica that returns to a snapshot, as in a replay, purges the same rows again', async () => {
+  const parent = createLog();
+  handOver(parent);
+  const snapshot = parent.replica.snapshot();
+  parent.settle();
+  const hash = parent.replica.stateHash();
+  await parent.replica.restoreFrom(Readable.from([snapshot]), async () => {}, { mayRewind: true });
+  parent.settle();
+  expect(parent.replica.stateHash()).toBe(hash);
 });

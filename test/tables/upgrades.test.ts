@@ -244,6 +244,18 @@ it('the child of a split finishes the migration of its rows', () => {
   expect(log.replica.rows.bytes).toBe(0);
 });
 
+it('a child that switches its code while the hand-over is in flight migrates the rows', () => {
+  const log = new TableLog<Any>(() => entities(OnDisk));
+  log.run(({ prices }) => toCents(300).forEach((_, price) => prices.set(price, price)));
+  const child = log.startSplit(0);
+  while (!log.replica.split.hasHandedOver) log.deliver(child);
+  child.restart(() => entities(InCents));
+  child.activate();
+  log.deliver(child);
+  child.settle();
+  expect(child.read(listCents)).toEqual(toCents(300));
+});
+
 it('rows migrate from a class whose constructor had other arguments', () => {
   class Named extends Scripted {
     prices = table<number, number>();

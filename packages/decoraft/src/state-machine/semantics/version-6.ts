@@ -277,6 +277,8 @@ export const VERSION_6 = {
     /** With more changed entities or rows, the copy starts again, because its child is probably down. */
     maxChanged: 100_000,
     purgeIntervalMs: 20,
+    /** Whether a hand-over says that the rows are up to date. Otherwise the child visits each entity's tables. */
+    reportsSweeps: false,
     /** The pause between two reviews of the users' backlogs, unless a backlog has grown. */
     reviewMs: 100,
   },

@@ -1,10 +1,9 @@
-import { concatBytes, DecoraftError, hash128, NO_BYTES } from '../../../base/index.js';
+import { concatBytes, DecoraftError, NO_BYTES } from '../../../base/index.js';
 import {
   type DeliveredProposal,
   type DeliverProposal,
   type ItemPart,
   type Receipt,
-  SEMANTICS_MACHINE,
   type SplitProposal,
 } from '../../../protocol/index.js';
 import { Backlogs } from './backlogs.js';
@@ -34,15 +33,6 @@ export class SplitExchange {
     this.splitter = new Splitter(replica, split, this.messages, this.root);
   }
 
-  /** See `Receipt.tables`. */
-  get tables(): string {
-    const { entities, machines } = this.#replica;
-    const own = machines.activations.all.filter(
-      ({ machine }) => entities.stores.has(machine) || machine === SEMANTICS_MACHINE,
-    );
-    return hash128(new TextEncoder().encode(JSON.stringify(own)));
-  }
-
   /** @returns The encoded result: a {@link Receipt} for a delivery. */
   apply(proposal: SplitProposal, timeMs: number): Uint8Array {
     if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal));
@@ -68,7 +58,11 @@ export class SplitExchange {
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
     }
-    return { through: link.received, tables: this.#split.isReady ? '' : this.tables, waitsFor };
+    return {
+      through: link.received,
+      tables: this.#split.isReady ? '' : this.splitter.hashClasses(),
+      waitsFor,
+    };
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
@@ -103,7 +97,7 @@ export class SplitExchange {
       link.outgoingBytes -= bytes.length;
     if (link.isOutdated && this.#split.hasRoom(group, lane)) this.root.update(group);
     const { copy } = this.#split.state;
-    if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
+    if (copy?.child.group === group) this.splitter.step(copy, tables === this.splitter.hashClasses(), timeMs);
     if (lane === 'messages') this.backlogs.confirm(group, through);
     // The neighbour may have just received its slots, or its queue may have been full.
     if (lane === 'state') this.backlogs.update(group);

@@ -29,6 +29,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     (state) => {
       this.state = state;
       this.#exchange.root.restored();
+      this.#exchange.splitter.tables.restored();
     },
   );
   readonly #replica: SplittableReplica;
@@ -46,7 +47,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
 
   /** See `Receipt.tables`. */
   get tables(): string {
-    return this.#exchange.tables;
+    return this.#exchange.splitter.hashClasses();
   }
 
   get nextDueMs(): number {

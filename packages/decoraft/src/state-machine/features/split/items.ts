@@ -37,6 +37,8 @@ export type CopyItem =
       readonly timeMs: number;
       readonly subscriptions: Uint8Array;
       readonly erasures?: readonly Uint8Array[];
+      /** The parent's `Receipt.tables`, if it has migrated and indexed all rows for those classes. */
+      readonly sweptFor?: string;
     };
 
 /** From the root to all its descendants. */

@@ -17,8 +17,14 @@
  * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
  * bytes, is `server/placement/courier.ts`.
  */
-import { DecoraftError } from '../../../base/index.js';
-import { type ChildGroup, getSlot, hasSlot, type MachineId } from '../../../protocol/index.js';
+import { DecoraftError, hash128 } from '../../../base/index.js';
+import {
+  type ChildGroup,
+  getSlot,
+  hasSlot,
+  type MachineId,
+  SEMANTICS_MACHINE,
+} from '../../../protocol/index.js';
 import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
 import type { EntityStore } from '../entities/entity-store.js';
@@ -51,6 +57,15 @@ export class Splitter {
 
   get #rules(): Semantics['splits'] {
     return this.#replica.semantics.splits;
+  }
+
+  /** See `Receipt.tables`. */
+  hashClasses(): string {
+    const { entities, machines } = this.#replica;
+    const own = machines.activations.all.filter(
+      ({ machine }) => entities.stores.has(machine) || machine === SEMANTICS_MACHINE,
+    );
+    return hash128(new TextEncoder().encode(JSON.stringify(own)));
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
@@ -154,7 +169,7 @@ export class Splitter {
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
         if (!sessions.get(session)) subscriptions.remove(id, session);
       for (const store of this.#replica.entities.stores.values()) store.beginMigration();
-      this.tables.finishImport();
+      if (item.sweptFor !== this.hashClasses()) this.tables.beginSweep();
     }
     return undefined;
   }
@@ -192,11 +207,13 @@ export class Splitter {
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
     const erasures = [...this.#replica.erasures.memory.encode()];
+    const isSwept = this.#rules.reportsSweeps && !this.tables.isSweeping;
     this.#split.send(child.group, {
       kind: 'hand-over',
       timeMs,
       subscriptions: encodeSubscriptions(moved),
       ...(erasures.length > 0 && { erasures }),
+      ...(isSwept && { sweptFor: this.hashClasses() }),
     });
     this.#split.state.children.push(child);
     Object.assign(this.#split.state, {

@@ -1,4 +1,4 @@
-import { bytesToKey, keyToBytes, type RowChange, type RowKey } from '../../../base/index.js';
+import { bytesToKey, keyToBytes, type RowChange, type RowKey, type RowRange } from '../../../base/index.js';
 import { type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
 import { toSlotRows } from '../../replica/tables/layout.js';
 import type { TableStore } from '../../replica/tables/table-store.js';
@@ -14,6 +14,11 @@ import type { SplittableReplica } from './splittable-replica.js';
 export class TableMover {
   readonly #replica: SplittableReplica;
   readonly #split: SplitGroup;
+  /**
+   * For each machine, a range that {@link removeSome} has emptied. While a snapshot is written, deleted rows stay
+   * in the database, and each step would read them all again. Not replicated: a scan finds the same rows without it.
+   */
+  readonly #emptied = new Map<MachineId, RowRange>();
 
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
@@ -43,6 +48,8 @@ export class TableMover {
   }
 
   noteChange(machine: MachineId, row: RowKey): void {
+    const emptied = this.#emptied.get(machine);
+    if (emptied && row >= emptied.from && row < emptied.to) this.#emptied.delete(machine);
     const { copy } = this.#split.state;
     if (!copy?.hasBegun || !this.#replica.entities.stores.has(machine)) return;
     const { from, to } = toSlotRows(copy.child);
@@ -72,17 +79,32 @@ export class TableMover {
     for (const [key, value] of rows) store.write(bytesToKey(key), value ? new Uint8Array(value) : undefined);
   }
 
+  /** Whether some rows may still need a migration or new index entries. */
+  get isSweeping(): boolean {
+    return this.#listStores().some(({ summary }) => summary.sweepFrom !== undefined);
+  }
+
   /** Continues the migrations and indexes that the parent has not finished. */
-  finishImport(): void {
+  beginSweep(): void {
     for (const store of this.#listStores()) store.beginSweep();
   }
 
   /** Deletes some rows of the slots from `slot` on. Returns whether rows may be left. */
   removeSome(slot: number): boolean {
     const { from, to } = toSlotRows({ from: slot, to: SLOT_COUNT });
-    return this.#listStores().some(
-      (store) => store.deleteSome(from, to, this.#replica.semantics.splits.rowsPerItem) > 0,
-    );
+    for (const store of this.#listStores()) {
+      const emptied = this.#emptied.get(store.id);
+      const rest = { from: emptied?.from === from ? emptied.to : from, to };
+      const last = store.deleteFirst(rest, this.#replica.semantics.splits.rowsPerItem).at(-1);
+      this.#emptied.set(store.id, { from, to: last ? last[0] : to });
+      if (last) return true;
+    }
+    return false;
+  }
+
+  /** Must be called when a snapshot has replaced the rows. */
+  restored(): void {
+    this.#emptied.clear();
   }
 
   #send({ child }: Copy, machine: MachineId, changes: readonly RowChange[]): void {

@@ -1,4 +1,4 @@
-import { assertInvariant, NO_BYTES, type RowKey } from '../../../base/index.js';
+import { assertInvariant, NO_BYTES, type Row, type RowKey, type RowRange } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
@@ -86,16 +86,22 @@ export class TableStore {
     if (this.summary.tablesByVersion.size > 0) this.summary.sweepFrom = OWNERS;
   }
 
+  /** Deletes and returns the first rows of a range: at most `limit`, and fewer if they are large. */
+  deleteFirst(range: RowRange, limit: number): readonly Row[] {
+    // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
+    const rows = this.rows.list(range, limit, 4 * this.rules.bytesPerRound);
+    for (const [key] of rows) this.write(key, undefined);
+    return rows;
+  }
+
   /**
    * Deletes the first rows from `from` up to, not including, `to`.
    *
    * @param budget The most rows to delete.
    * @returns The part of the budget that is used: the number of rows, or all of it if the rows were large.
    */
-  deleteSome(from: RowKey, to: RowKey, budget: number): number {
-    // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
-    const rows = this.rows.list({ from, to }, budget, 4 * this.rules.bytesPerRound);
-    for (const [key] of rows) this.write(key, undefined);
+  #deleteSome(from: RowKey, to: RowKey, budget: number): number {
+    const rows = this.deleteFirst({ from, to }, budget);
     const deletedBytes = rows.reduce((sum, [, value]) => sum + value.length, 0);
     return deletedBytes >= this.rules.bytesPerRound ? budget : rows.length;
   }
@@ -112,7 +118,7 @@ export class TableStore {
       const gapEnds = [...livePrefixes.toSorted(), toPrefixRange(owner).to];
       let gapStart = `${owner}\0`;
       for (const gapEnd of gapEnds) {
-        remaining -= this.deleteSome(gapStart, gapEnd, remaining);
+        remaining -= this.#deleteSome(gapStart, gapEnd, remaining);
         if (remaining <= 0) return;
         gapStart = toPrefixRange(gapEnd).to;
       }
