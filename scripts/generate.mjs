@@ -10,7 +10,7 @@ const cli = fileURLToPath(new URL('packages/cli/dist/main.js', root));
 const sourcesByDirectory = {
   // Not the root: the generator would delete codegen's expected files, whose sources it cannot find.
   packages: ['*/src'],
-  test: ['.', '../bench/rpc', '../bench/state', '../examples/!(shop)/src'],
+  test: ['.', '../bench/application', '../bench/rpc', '../bench/state', '../examples/!(shop)/src'],
   // A separate project, because its dev server writes a lock there.
   'examples/shop': ['src'],
 };

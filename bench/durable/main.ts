@@ -12,19 +12,21 @@ import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 
 const HELP = `npm run bench -- [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
 
-Measures the named sections, or all in about twenty minutes, and rewrites their tables and plots in
-docs/reference/performance.md. Installs the other systems below bench/durable/:
+Measures the named sections, or all in about forty minutes, and rewrites their tables and plots in
+docs/reference/performance.md. Installs the other systems below bench/:
+PostgreSQL comes from the PATH, from Debian's package, or through \`micromamba\`.
 etcd needs \`go\`, and Restate needs Linux with \`unshare\` and \`ip\`. Sick hosts need \`strace\`.
 
   --rounds  Each figure is the median of this many rounds.
-  --scale   Multiplies all durations, except those of fail-over, sick hosts and round trips.`;
+  --scale   Multiplies all durations, except those of fail-over, sick hosts and round trips.
+            Also multiplies the data of the application.`;
 
 const computer = `Node ${process.versions.node}, ${availableParallelism()} cores, initial load ${loadavg()[0]!.toFixed(1)}`;
 const plan: Plan = { ...parseOptionsOrExit(), computer, versions: {} };
 
 for (const { install, name } of new Set(plan.sections.flatMap((section) => SECTIONS[section]!.systems))) {
   try {
-    if (install) plan.versions[name] = install();
+    if (install) plan.versions[name] ??= install();
   } catch (error) {
     console.error(`Continuing without ${name}. ${String(error)}`);
   }

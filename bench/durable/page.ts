@@ -24,3 +24,7 @@ export function recordTables(tables: Tables, conditions: readonly string[]): voi
   execSync(`npx oxfmt ${PAGE} && node scripts/plots.mjs`, { cwd: ROOT });
   console.log(`Updated ${PAGE} and its plots.`);
 }
+
+export function format(value: number, maximumSignificantDigits = 3): string {
+  return value.toLocaleString('en-US', { maximumSignificantDigits });
+}

@@ -25,13 +25,18 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => p
 export class Rig implements AsyncDisposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'decoraft-bench-'));
   readonly #exits = new Map<Child, Promise<unknown>>();
+  readonly #stopSignals = new Map<Child, NodeJS.Signals>();
   #errorOutput = '';
 
   constructor() {
     process.on('exit', this.#remove);
   }
 
-  start([program, ...args]: Command, variables: Record<string, string> = {}): Child {
+  start(
+    [program, ...args]: Command,
+    variables: Record<string, string> = {},
+    stopSignal: NodeJS.Signals = 'SIGKILL',
+  ): Child {
     const env = {
       ...process.env,
       NODE_ENV: 'production',
@@ -46,7 +51,19 @@ export class Rig implements AsyncDisposable {
     child.stderr.on('data', note);
     child.stdout.resume();
     this.#exits.set(child, new Promise((resolve) => child.on('close', resolve)));
+    this.#stopSignals.set(child, stopSignal);
     return child;
+  }
+
+  /** Runs a program to its end, and returns its output. Throws if the program fails. */
+  async run(command: Command, variables?: Record<string, string>): Promise<string> {
+    const child = this.start(command, variables);
+    let output = '';
+    child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+    await this.#exits.get(child);
+    this.#exits.delete(child);
+    if (child.exitCode !== 0) throw new Error(`${command.join(' ')} has failed:\n${this.#errorOutput}`);
+    return output;
   }
 
   /** Starts a program like `client.ts`, and returns a function that runs a load in it. */
@@ -69,6 +86,17 @@ export class Rig implements AsyncDisposable {
     };
   }
 
+  /** Polls until `find` returns a result. Throws if a process exits first. */
+  until<Result>(what: string, find: () => Promise<Result | false | undefined>): Promise<Result> {
+    return until(what, () => {
+      const exited = [...this.#exits.keys()].find(({ exitCode }) => exitCode !== null);
+      if (exited) throw new Error(`${exited.spawnargs.join(' ')} has exited`);
+      return find();
+    }).catch((error: unknown) => {
+      throw new Error(`${String(error)}\n${this.#errorOutput}`);
+    });
+  }
+
   /** Repeats a GET, or a POST of `json`, until it succeeds. Returns the body. */
   request(url: string, json?: object): Promise<string> {
     const post = {
@@ -76,15 +104,11 @@ export class Rig implements AsyncDisposable {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(json),
     };
-    return until(`${url} responds`, async () => {
-      const exited = [...this.#exits.keys()].find(({ exitCode }) => exitCode !== null);
-      if (exited) throw new Error(`${exited.spawnargs.join(' ')} has exited`);
+    return this.until(`${url} responds`, async () => {
       const signal = AbortSignal.timeout(REPLY_TIMEOUT_MS);
       const response = await fetch(url, { signal, ...(json && post) }).catch(() => undefined);
       const body = await response?.text();
       return response?.ok && body;
-    }).catch((error: unknown) => {
-      throw new Error(`${String(error)}\n${this.#errorOutput}`);
     });
   }
 
@@ -95,7 +119,7 @@ export class Rig implements AsyncDisposable {
   }
 
   readonly #remove = (): void => {
-    for (const child of this.#exits.keys()) child.kill('SIGKILL');
+    for (const [child, signal] of this.#stopSignals) child.kill(signal);
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   };
 }

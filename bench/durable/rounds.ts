@@ -49,7 +49,7 @@ function report(section: Section, results: Map<System, Figures[]>): void {
   const peers = section.systems.filter(({ install }) => install);
   recordTables(tables, [
     computer,
-    ...peers.map(({ name }) => `${name} ${versions[name]}`),
+    ...new Set(peers.map(({ name }) => `${name} ${versions[name]}`)),
     `\`--rounds=${completed}${scale === 1 ? '' : ` --scale=${scale}`}\``,
   ]);
 }

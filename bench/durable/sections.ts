@@ -1,5 +1,6 @@
 /** The load of each section, which is the same for all of its systems, and its tables. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { application } from '../application/section.js';
 import {
   FAR_MS,
   findStraceObstacle,
@@ -11,7 +12,7 @@ import {
   NEW_LEADER,
   TRIP_STEPS,
 } from './hosts.js';
-import type { Tables } from './page.js';
+import { format, type Tables } from './page.js';
 import { type Load, Rig, type Sample } from './rig.js';
 import {
   decoraft,
@@ -172,6 +173,7 @@ const roundTrips: Section = {
 };
 
 export const SECTIONS: Record<string, Section> = {
+  application,
   commands,
   'fail-over': failOver,
   'sick-hosts': sickHosts,
@@ -204,8 +206,4 @@ async function loseLeader(system: System, signal: NodeJS.Signals): Promise<Sampl
 
 function toCells({ systems }: Section, toCell: (system: System) => string): Record<string, string> {
   return Object.fromEntries(systems.map((system) => [system.name, toCell(system)]));
-}
-
-function format(value: number, maximumSignificantDigits = 3): string {
-  return value.toLocaleString('en-US', { maximumSignificantDigits });
 }

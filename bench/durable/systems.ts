@@ -187,11 +187,11 @@ async function createCounters(rig: Rig, base: string): Promise<{ client: Command
   return { client: [...CLIENT, 'http', ...urls] };
 }
 
-function installFromNpm(findProgram: () => string): string {
+export function installFromNpm(findProgram: () => string, folder = '.'): string {
   run(
     'npm',
     'install',
-    '--prefix=.',
+    `--prefix=${folder}`,
     '--ignore-scripts',
     '--no-package-lock',
     '--no-audit',
@@ -204,7 +204,7 @@ function readVersion(program: string): string {
   return /\d[\d.-]+/.exec(run(program, '--version'))![0];
 }
 
-function run(...[program, ...args]: Command): string {
+export function run(...[program, ...args]: Command): string {
   console.log('$', program, ...args);
   return execFileSync(program, args, { cwd: import.meta.dirname, encoding: 'utf8' });
 }

@@ -1,0 +1,62 @@
+/**
+ * The client process: `backend.ts ADDRESS…`, with the addresses of Decoraft's nodes or the URL of a
+ * PostgreSQL server. Imports the data, runs each operation, and prints a {@link Report}. A failed call ends it.
+ */
+import { connect } from 'decoraft/client';
+import { median } from '../support/quantiles.js';
+import { type Market, openMarket } from './market.js';
+import { importRows, listOperations, PRODUCTS_PER_OUTLET } from './workload.js';
+
+export interface Report {
+  readonly importedPerSecond: number;
+  /** By operation. */
+  readonly perSecond: Record<string, number>;
+  /** By operation: the results of its first calls, and the data that those calls have left. */
+  readonly results: Record<string, unknown[]>;
+}
+
+const OUTLETS = 5;
+const CALLERS = 64;
+const CHECKED_CALLS = 20;
+/** The operations take turns, so that a slow moment spoils only one sample. The first pass is the warm-up. */
+const PASSES_MS = [1_300, 700, 700, 700];
+
+const scale = Number(process.env['BENCH_SCALE']);
+const size = PRODUCTS_PER_OUTLET * Math.ceil(OUTLETS * scale);
+const market = await open(process.argv.slice(2));
+const operations = Object.entries(listOperations(market, size));
+const report: Report = { importedPerSecond: await importRows(market, size), perSecond: {}, results: {} };
+await market.analyze();
+let ordinal = 0;
+
+for (const [label, operation] of operations) {
+  report.results[label] = [];
+  for (let left = CHECKED_CALLS; left > 0; left--, ordinal++)
+    report.results[label].push(await operation.run(ordinal), await operation.readBack?.(ordinal));
+}
+
+const rates = new Map(operations.map(([label]) => [label, [] as number[]]));
+for (const durationMs of PASSES_MS) {
+  for (const [label, operation] of operations)
+    rates.get(label)!.push(await measureRate(() => operation.run(ordinal++), durationMs * scale));
+}
+for (const [label, samples] of rates) report.perSecond[label] = median(samples.slice(1));
+console.log(JSON.stringify(report));
+await market.close();
+
+async function open(addresses: string[]): Promise<Market> {
+  if (!addresses[0]!.startsWith('postgres:')) return openMarket(await connect(addresses));
+  // Decoraft must also run if `pg` could not be installed.
+  const { openSqlMarket } = await import('./sql-market.mjs');
+  return openSqlMarket(addresses[0]!);
+}
+
+async function measureRate(call: () => Promise<unknown>, durationMs: number): Promise<number> {
+  const startMs = performance.now();
+  let count = 0;
+  const runCaller = async (): Promise<void> => {
+    for (; performance.now() - startMs < durationMs; count++) await call();
+  };
+  await Promise.all(Array.from({ length: CALLERS }, runCaller));
+  return (1_000 * count) / (performance.now() - startMs);
+}
