@@ -8,7 +8,7 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, EntityMemory, Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
@@ -30,8 +30,8 @@ export class EntityLog {
   timeMs = 1_000;
   #sequence = 0;
 
-  constructor(type: new () => StateMachine, entityMemory = new EntityMemory()) {
-    [this.replica, this.twin] = [new Replica(CODEC, { entityMemory }), new Replica(CODEC)];
+  constructor(type: new () => StateMachine, cache = new CacheBudget()) {
+    [this.replica, this.twin] = [new Replica(CODEC, { cache }), new Replica(CODEC)];
     for (const replica of [this.replica, this.twin])
       replica.register('things', entities(type, { cacheBytes: 500_000 }));
     this.activate(1);

@@ -1,4 +1,4 @@
-import { EntityMemory } from 'decoraft/internal/state-machine';
+import { CacheBudget } from 'decoraft/internal/state-machine';
 import { expect, it } from 'vitest';
 import { defineMigration } from '../support/releases.js';
 import { EntityLog } from './entity-log.js';
@@ -10,7 +10,7 @@ defineMigration(SecondCanvas, Canvas);
 const KEYS = 'abcdefghijkl'.split('');
 
 /** Returns small entities that are all awake. The cache has room for five large ones. */
-function fill(memory?: EntityMemory): EntityLog {
+function fill(memory?: CacheBudget): EntityLog {
   const log = new EntityLog(SecondCanvas, memory);
   log.twin = undefined;
   for (const key of KEYS) log.call('add', key, 'nothing');
@@ -36,11 +36,11 @@ it.each<[string, (log: EntityLog) => unknown]>([
 });
 
 it('the groups of a node share one limit, and an idle one makes room', () => {
-  const memory = new EntityMemory(450_000);
+  const memory = new CacheBudget(450_000);
   const logs = [fill(memory), fill(memory)];
   for (const log of logs) for (const key of KEYS) log.call('add', key, 'bytes');
   expect(logs.map(({ status }) => status.awake)).toEqual([2, 3]);
   expect(KEYS.map((key) => logs[0]!.query('count', key))).toEqual(KEYS.map(() => 1));
-  for (const { replica } of logs) replica.entities.close();
+  for (const { replica } of logs) replica.close();
   expect(memory.bytes).toBe(0);
 });

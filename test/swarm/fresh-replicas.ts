@@ -4,7 +4,13 @@ import { runDecided, Settlement } from 'decoraft/internal/host';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type CallSupervisor, getEntityOptions, Replica, runAlone } from 'decoraft/internal/state-machine';
+import {
+  type CallSupervisor,
+  CacheBudget,
+  getEntityOptions,
+  Replica,
+  runAlone,
+} from 'decoraft/internal/state-machine';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import type { Draws } from './draws.js';
@@ -92,13 +98,13 @@ export class FreshReplicas {
   }
 
   #start({ machines }: RaftService, snapshot: Uint8Array | undefined): Replica {
-    const fresh = new Replica({ encode: encodeValue, decode: decodeValue });
+    const fresh = new Replica(
+      { encode: encodeValue, decode: decodeValue },
+      { cache: new CacheBudget(this.#cacheBytes) },
+    );
     for (const [name, machine] of machines) {
       const type = machine.constructor as new () => StateMachine;
-      fresh.register(
-        name,
-        getEntityOptions(machine) ? entities(type, { cacheBytes: this.#cacheBytes }) : new type(),
-      );
+      fresh.register(name, getEntityOptions(machine) ? entities(type) : new type());
     }
     if (snapshot) fresh.restore(snapshot);
     return fresh;

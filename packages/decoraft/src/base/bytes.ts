@@ -108,6 +108,14 @@ export class ByteWriter {
     return this;
   }
 
+  /** Like {@link raw}, for a text with one character per byte. */
+  latin1(value: string): this {
+    const start = this.#reserve(value.length);
+    const { bytes } = this.#slab;
+    for (let at = 0; at < value.length; at++) bytes[start + at] = value.charCodeAt(at);
+    return this;
+  }
+
   /** Writes the length in 4 bytes, then the bytes. */
   bytes(value: Uint8Array): this {
     return this.u32(value.length).raw(value);

@@ -66,9 +66,8 @@ export class Hasher128 {
   #h3 = 0;
   #h4 = 0;
   #length = 0;
-  /** The bytes of an incomplete block, followed by zeros. */
-  readonly #tail = new Uint8Array(BLOCK_BYTES);
-  readonly #tailView = new DataView(this.#tail.buffer);
+  /** The four words of an incomplete block, padded with zeros. */
+  readonly #tail = new Int32Array(4);
 
   constructor(seed = 0) {
     this.reset(seed);
@@ -78,35 +77,31 @@ export class Hasher128 {
   reset(seed: number): this {
     this.#h1 = this.#h2 = this.#h3 = this.#h4 = seed;
     this.#length = 0;
-    this.#tail.fill(0);
+    this.#clearTail();
     return this;
   }
 
   /** Adds one byte for each character. */
   updateLatin1(text: string): this {
-    for (let at = 0; at < text.length; at++) {
-      this.#tail[this.#length++ % BLOCK_BYTES] = text.charCodeAt(at);
-      if (this.#length % BLOCK_BYTES !== 0) continue;
-      this.#blocks(this.#tail);
-      this.#tail.fill(0);
-    }
+    for (let at = 0; at < text.length; at++) this.#addByte(text.charCodeAt(at) & 0xff);
     return this;
   }
 
+  /** Creates no view of the bytes: for a row, that would cost more than the hash. */
   update(bytes: Uint8Array): this {
-    const tailLength = this.#length % BLOCK_BYTES;
-    this.#length += bytes.length;
-    let start = 0;
-    if (tailLength > 0) {
-      start = Math.min(BLOCK_BYTES - tailLength, bytes.length);
-      this.#tail.set(bytes.subarray(0, start), tailLength);
-      if (tailLength + start < BLOCK_BYTES) return this;
-      this.#blocks(this.#tail);
-      this.#tail.fill(0);
-    }
-    const end = bytes.length - ((bytes.length - start) % BLOCK_BYTES);
-    this.#blocks(bytes.subarray(start, end));
-    this.#tail.set(bytes.subarray(end));
+    const { length } = bytes;
+    let at = 0;
+    while (at < length && this.#length % BLOCK_BYTES !== 0) this.#addByte(bytes[at++]!);
+    const start = at;
+    for (; at + BLOCK_BYTES <= length; at += BLOCK_BYTES)
+      this.#addBlock(
+        readWord(bytes, at),
+        readWord(bytes, at + 4),
+        readWord(bytes, at + 8),
+        readWord(bytes, at + 12),
+      );
+    this.#length += at - start;
+    while (at < length) this.#addByte(bytes[at++]!);
     return this;
   }
 
@@ -118,46 +113,49 @@ export class Hasher128 {
   /** Like {@link digest}, as four 32-bit integers. */
   digestWords(): readonly number[] {
     // The tail is padded with zeros: a word of zeros mixes to zero and changes nothing.
-    const tail = this.#tailView;
-    const h1 = this.#h1 ^ mix1(tail.getUint32(0, true)) ^ this.#length;
-    const h2 = this.#h2 ^ mix2(tail.getUint32(4, true)) ^ this.#length;
-    const h3 = this.#h3 ^ mix3(tail.getUint32(8, true)) ^ this.#length;
-    const h4 = this.#h4 ^ mix4(tail.getUint32(12, true)) ^ this.#length;
+    const tail = this.#tail;
+    const h1 = this.#h1 ^ mix1(tail[0]!) ^ this.#length;
+    const h2 = this.#h2 ^ mix2(tail[1]!) ^ this.#length;
+    const h3 = this.#h3 ^ mix3(tail[2]!) ^ this.#length;
+    const h4 = this.#h4 ^ mix4(tail[3]!) ^ this.#length;
     return spread(h1, h2, h3, h4);
   }
 
-  /**
-   * Hashes whole blocks. Uses local variables, because hashing a large state spends all its time in this
-   * loop.
-   */
-  #blocks(bytes: Uint8Array): void {
-    let h1 = this.#h1;
-    let h2 = this.#h2;
-    let h3 = this.#h3;
-    let h4 = this.#h4;
-    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
-      h1 = (Math.imul(rotate(h1 ^ mix1(view.getUint32(at, true)), 19) + h2, 5) + 0x561ccd1b) | 0;
-      h2 = (Math.imul(rotate(h2 ^ mix2(view.getUint32(at + 4, true)), 17) + h3, 5) + 0x0bcaa747) | 0;
-      h3 = (Math.imul(rotate(h3 ^ mix3(view.getUint32(at + 8, true)), 15) + h4, 5) + 0x96cd1c35) | 0;
-      h4 = (Math.imul(rotate(h4 ^ mix4(view.getUint32(at + 12, true)), 13) + h1, 5) + 0x32ac3b17) | 0;
-    }
-    this.#h1 = h1;
-    this.#h2 = h2;
-    this.#h3 = h3;
-    this.#h4 = h4;
+  #addByte(byte: number): void {
+    const tail = this.#tail;
+    const at = this.#length++ % BLOCK_BYTES;
+    tail[at >> 2]! |= byte << (8 * (at & 3));
+    if (at < BLOCK_BYTES - 1) return;
+    this.#addBlock(tail[0]!, tail[1]!, tail[2]!, tail[3]!);
+    this.#clearTail();
   }
+
+  #clearTail(): void {
+    for (let at = 0; at < 4; at++) this.#tail[at] = 0;
+  }
+
+  #addBlock(k1: number, k2: number, k3: number, k4: number): void {
+    this.#h1 = (Math.imul(rotate(this.#h1 ^ mix1(k1), 19) + this.#h2, 5) + 0x561ccd1b) | 0;
+    this.#h2 = (Math.imul(rotate(this.#h2 ^ mix2(k2), 17) + this.#h3, 5) + 0x0bcaa747) | 0;
+    this.#h3 = (Math.imul(rotate(this.#h3 ^ mix3(k3), 15) + this.#h4, 5) + 0x96cd1c35) | 0;
+    this.#h4 = (Math.imul(rotate(this.#h4 ^ mix4(k4), 13) + this.#h1, 5) + 0x32ac3b17) | 0;
+  }
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
 /** Makes every bit of each word affect all others. */
 function spread(h1: number, h2: number, h3: number, h4: number): readonly number[] {
-  return addAcross(addAcross([h1, h2, h3, h4]).map(finalize));
+  const words = addAcross(h1, h2, h3, h4);
+  return addAcross(finalize(words[0]), finalize(words[1]), finalize(words[2]), finalize(words[3]));
 }
 
 /** The first word becomes the sum of all; the sum is added to the others. */
-function addAcross([h1 = 0, h2 = 0, h3 = 0, h4 = 0]: readonly number[]): readonly number[] {
+function addAcross(h1: number, h2: number, h3: number, h4: number) {
   const sum = (h1 + h2 + h3 + h4) | 0;
-  return [sum, (h2 + sum) | 0, (h3 + sum) | 0, (h4 + sum) | 0];
+  return [sum, (h2 + sum) | 0, (h3 + sum) | 0, (h4 + sum) | 0] as const;
 }
 
 function finalize(word: number): number {

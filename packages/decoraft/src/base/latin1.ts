@@ -3,11 +3,11 @@ const CHUNK_BYTES = 4_096;
 
 /** Returns a text with one character per byte. */
 export function bytesToKey(bytes: Uint8Array): string {
+  // Spreading would use the iterator, which is far slower.
+  if (bytes.length <= CHUNK_BYTES) return Reflect.apply(String.fromCharCode, undefined, bytes);
   const chunks: string[] = [];
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    // Spreading would use the iterator, which is far slower.
-    chunks.push(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + CHUNK_BYTES)));
-  }
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+    chunks.push(bytesToKey(bytes.subarray(at, at + CHUNK_BYTES)));
   return chunks.join('');
 }
 

@@ -1,7 +1,10 @@
 import type { CreateRowDatabase, Row, RowDatabase, RowKey, RowRange } from '../base/index.js';
+import { CacheBudget } from './cache-budget.js';
+import { findRow, scanRows } from './cached-reads.js';
 import { MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
-import type { DeferredRow } from './layer.js';
+import type { DeferredRow, RowSource } from './layer.js';
 import { MemoryDatabase } from './memory-database.js';
+import type { MachineRow } from './row-cache.js';
 import { RowImport } from './row-import.js';
 import { RowStore } from './row-store.js';
 import { RowView } from './row-view.js';
@@ -13,16 +16,30 @@ import { RowView } from './row-view.js';
 export interface MachineRows {
   get(key: RowKey): Uint8Array | undefined;
   set(key: RowKey, value: Uint8Array): void;
-  /** Like {@link set}, for a key that has no row. It saves a read from the disk. */
-  insert(key: RowKey, value: Uint8Array): void;
+  /**
+   * Sets or deletes a row without reading it, for a kind of row that is never deferred.
+   *
+   * @param before Must be its current value. `undefined` stands for no row, as it does in `after`.
+   */
+  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void;
   delete(key: RowKey): void;
   /**
    * Like {@link set}, for a value that often changes again before it is read. Until the row is saved,
    * {@link list} only has its key. A later write of the key ends the deferral.
    */
-  defer(key: RowKey, encode: () => Uint8Array): DeferredRow;
+  defer(key: RowKey, source: RowSource): DeferredRow;
   /** Returns the first rows of a range, until there are `limit` or they take `maxBytes` of memory. */
   list(range: RowRange, limit: number, maxBytes?: number): readonly Row[];
+  /** Like {@link get}, and keeps the row in the cache. No deferred row may have the same first byte. */
+  find(key: RowKey): MachineRow | undefined;
+  /** The same for {@link list}, with a limit of at least 1. Returns about a megabyte at most. */
+  scan(range: RowRange, limit: number): ScannedRows;
+}
+
+export interface ScannedRows {
+  readonly rows: readonly MachineRow[];
+  /** False if the range has no further row. */
+  readonly mayContinue: boolean;
 }
 
 /** The rows of a replica, across restores. */
@@ -31,9 +48,16 @@ export class GroupRows {
   isUsed = false;
   /** The machines whose rows only wait for {@link deleteHidden}. Reads find none of them. Replicated. */
   hidden = new Set<number>();
+  /** Shared with the entities, and with the other groups of the node. */
+  readonly cache: CacheBudget;
   #create: CreateRowDatabase = () => new MemoryDatabase();
-  #store = new RowStore(this.#create());
+  #store: RowStore;
   #isClosed = false;
+
+  constructor(cache = new CacheBudget()) {
+    this.cache = cache;
+    this.#store = new RowStore(this.#create(), cache);
+  }
 
   /** About the size of all rows, in bytes. */
   get bytes(): number {
@@ -63,9 +87,18 @@ export class GroupRows {
     return {
       get: (key) => (this.hidden.has(machine) ? undefined : this.#store.get(prefix + key)),
       set: (key, value) => this.#store.set(prefix + key, value),
-      insert: (key, value) => this.#store.insert(prefix + key, value),
+      replace: (key, before, after) => {
+        // The caller cannot have seen the value of a hidden row.
+        if (this.hidden.has(machine)) this.#store.set(prefix + key, after);
+        else this.#store.replace(prefix + key, before, after);
+      },
       delete: (key) => this.#store.set(prefix + key, undefined),
-      defer: (key, encode) => this.#store.defer(prefix + key, encode),
+      defer: (key, source) => this.#store.defer(prefix + key, source),
+      find: (key) => (this.hidden.has(machine) ? undefined : findRow(this.#store, prefix + key)),
+      scan: ({ from, isReversed, to }, limit) => {
+        if (this.hidden.has(machine)) return { rows: [], mayContinue: false };
+        return scanRows(this.#store, { from: prefix + from, to: prefix + to, isReversed }, limit);
+      },
       list: (range, limit, maxBytes) => {
         if (this.hidden.has(machine)) return [];
         return this.#store
@@ -105,7 +138,7 @@ export class GroupRows {
 
   /** @param checkpoint The opened files of the snapshot, if it has any. */
   beginImport(checkpoint?: RowDatabase): RowImport {
-    return new RowImport(checkpoint ?? this.#create(), (store) => {
+    return new RowImport(checkpoint ?? this.#create(), this.cache, (store) => {
       this.#store.close();
       this.#store = store;
       if (this.#isClosed) store.close();

@@ -10,17 +10,27 @@
  * - `group-rows.ts`: the rows as a machine uses them. `keys.ts`: their keys.
  * - `ordered-keys.ts`: the keys and ranges of users. `intervals.ts`: the ranges that live queries have read.
  * - `row-store.ts`, `layer.ts`: the write buffer, with one layer for each open view.
+ * - `row-cache.ts`, `cached-reads.ts`: hot rows in the heap. `cache-budget.ts`: their memory, which entities share.
  * - `totals.ts`: the running hash, which lets replicas compare rows without reading them.
  * - `row-view.ts`: the rows of one moment, as a checkpoint or as a stream.
  * - `frames.ts`, `row-import.ts`: that stream, which needs no engine. Backups contain it.
  * - `memory-database.ts`: the engine without a disk.
  */
+export { CacheBudget, CacheItem } from './cache-budget.js';
 export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
 export { GroupRows, type MachineRows } from './group-rows.js';
 export { Intervals } from './intervals.js';
-export { ALL_ROWS, decodeText, encodeText, encodeUint32, toPrefixRange } from './keys.js';
-export type { DeferredRow } from './layer.js';
-export { createSortedMap, MemoryDatabase, scanMap } from './memory-database.js';
+export {
+  ALL_ROWS,
+  decodeText,
+  encodeText,
+  encodeUint32,
+  getRangeAfter,
+  getRangeThrough,
+  toPrefixRange,
+} from './keys.js';
+export type { DeferredRow, RowSource } from './layer.js';
+export { createSortedMap, MemoryDatabase, scanMap, type SortedMap } from './memory-database.js';
 export {
   decodeKey,
   encodeKey,
@@ -30,6 +40,7 @@ export {
   mayBeShortened,
   toRowRange,
 } from './ordered-keys.js';
+export type { MachineRow, RowDecoder } from './row-cache.js';
 export type { RowImport } from './row-import.js';
 export type { RowView } from './row-view.js';
 export { RowTotals } from './totals.js';

@@ -17,6 +17,14 @@ export function encodeUint32(number: number): RowKey {
   return String.fromCharCode(number >>> 24, (number >>> 16) & 255, (number >>> 8) & 255, number & 255);
 }
 
+/** Reads the number with which a key begins. */
+export function decodeUint32(key: RowKey): number {
+  return (
+    ((key.charCodeAt(0) << 24) | (key.charCodeAt(1) << 16) | (key.charCodeAt(2) << 8) | key.charCodeAt(3)) >>>
+    0
+  );
+}
+
 /** Returns the UTF-8 of a well-formed text, which sorts by code points. */
 export function encodeText(text: string): RowKey {
   return NOT_ASCII.test(text) ? bytesToKey(encoder.encode(text)) : text;
@@ -31,4 +39,14 @@ export function toPrefixRange(prefix: RowKey): RowRange {
   let last = prefix.length - 1;
   while (prefix[last] === '\xff') last--;
   return { from: prefix, to: prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1) };
+}
+
+/** Returns the part of a range that a scan has passed when it has found a key. */
+export function getRangeThrough({ from, isReversed, to }: RowRange, key: RowKey): RowRange {
+  return isReversed ? { from: key, to, isReversed } : { from, to: `${key}\0`, isReversed };
+}
+
+/** Returns the rest of that range. */
+export function getRangeAfter(range: RowRange, key: RowKey): RowRange {
+  return range.isReversed ? { ...range, to: key } : { ...range, from: `${key}\0` };
 }

@@ -1,11 +1,18 @@
 import type { Deferred, Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
-import { createSortedMap, scanMap } from './memory-database.js';
-import type { RowTotals } from './totals.js';
+import { createSortedMap, scanMap, type SortedMap } from './memory-database.js';
+import type { RowDigest, RowTotals } from './totals.js';
 
 /** The memory of a change, without its key and value. */
 const CHANGE_BYTES = 256;
 /** Writing or encoding this much takes a few milliseconds. */
 export const BATCH_BYTES = 2 ** 17;
+
+/** The source of a row that is {@link DeferredRow deferred}. It keeps the old version, so that no write reads that. */
+export interface RowSource {
+  /** The value of the row, or its share in the totals; `undefined` if it does not exist. The store updates it. */
+  stored: Uint8Array | RowDigest | undefined;
+  encodeRow(): Uint8Array;
+}
 
 /** A row whose value is only encoded when it is read, or when a view needs it. */
 export interface DeferredRow {
@@ -27,7 +34,9 @@ export class Layer {
   hold: Deferred<void> | undefined;
   bytes = 0;
   /** A deleted row is `null`. */
-  readonly #changes = createSortedMap<Uint8Array | null>();
+  readonly #changes = new Map<RowKey, Uint8Array | null>();
+  /** The same changes in order. Only a scan needs them, and most leave the layer before the next one. */
+  #sorted: SortedMap<Uint8Array | null> | undefined;
 
   constructor(totals: RowTotals) {
     this.totals = totals;
@@ -40,6 +49,7 @@ export class Layer {
   set(key: RowKey, value: Uint8Array | null): void {
     const before = this.#changes.get(key);
     this.#changes.set(key, value);
+    this.#sorted?.set(key, value);
     this.bytes += weigh(key, value) - (before === undefined ? 0 : weigh(key, before));
   }
 
@@ -51,7 +61,8 @@ export class Layer {
 
   /** Yields the rows of a range after these changes. @param earlier The same range before them. */
   *overlay(earlier: Iterable<Row>, range: RowRange): Iterable<Row> {
-    const changes = scanMap(this.#changes, range);
+    this.#sorted ??= createSortedMap([...this.#changes]);
+    const changes = scanMap(this.#sorted, range);
     const isReached = (key: RowKey, [bound]: Row): boolean =>
       range.isReversed ? key >= bound : key <= bound;
     let change = changes.next().value;
@@ -75,7 +86,11 @@ export class Layer {
       if ((bytes += weigh(key, value)) >= BATCH_BYTES) break;
     }
     if (!database.write(batch)) return false;
-    this.#changes.deleteRange(batch[0]![0], batch.at(-1)![0], true);
+    if (batch.length === this.#changes.size) this.#sorted = undefined;
+    for (const [key] of batch) {
+      this.#changes.delete(key);
+      this.#sorted?.delete(key);
+    }
     this.bytes -= bytes;
     return true;
   }

@@ -3,8 +3,8 @@ import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/inde
 
 export type SortedMap<Value> = BTreeEx<RowKey, Value>;
 
-export function createSortedMap<Value>(): SortedMap<Value> {
-  return new BTreeEx<RowKey, Value>(undefined, (left, right) => (left < right ? -1 : left === right ? 0 : 1));
+export function createSortedMap<Value>(entries?: [RowKey, Value][]): SortedMap<Value> {
+  return new BTreeEx<RowKey, Value>(entries, (left, right) => (left < right ? -1 : left === right ? 0 : 1));
 }
 
 export function* scanMap<Value>(

@@ -12,7 +12,6 @@ import {
   DecoraftError,
   type KeyPart,
   type KeyRange,
-  keyToBytes,
   type OrderedKey,
   type RowKey,
   type RowRange,
@@ -36,6 +35,8 @@ const HASH = /\xff[\da-f]{32}/;
 /** The first bytes of a character or of an escape, at the end of a shortened string. */
 // oxlint-disable-next-line no-control-regex -- The byte 1 starts an escape.
 const INCOMPLETE_END = /(?:\x01|[\xc0-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf7][\x80-\xbf]{0,2})$/;
+// oxlint-disable-next-line no-control-regex -- These two bytes are escaped.
+const NEEDS_ESCAPE = /[\0\x01]/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /** The keys of tables are stored exactly. The keys of indexes may have shortened strings. */
@@ -171,6 +172,7 @@ function encodeOpenString(text: string, place: string): RowKey {
  */
 function encodeStart(text: string): RowKey {
   const bytes = encodeText(text.slice(0, MAX_KEY_BYTES + 1));
+  if (!NEEDS_ESCAPE.test(bytes)) return bytes;
   return bytes.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
 }
 
@@ -199,8 +201,8 @@ function encodeNumber(number: number): RowKey {
 }
 
 function decodeNumber(encoded: RowKey): number {
-  numberBytes.set(keyToBytes(encoded));
-  flipNumber(encoded < '\x80');
+  for (let at = 0; at < 8; at++) numberBytes[at] = encoded.charCodeAt(at);
+  flipNumber(encoded.charCodeAt(0) < 0x80);
   return numberView.getFloat64(0);
 }
 

@@ -1,4 +1,5 @@
 import type { RowDatabase } from '../base/index.js';
+import type { CacheBudget } from './cache-budget.js';
 import { FrameReader, readTotals } from './frames.js';
 import { RowStore } from './row-store.js';
 import type { RowTotals } from './totals.js';
@@ -10,10 +11,10 @@ export class RowImport {
   readonly #install: (store: RowStore) => void;
   #isInstalled = false;
 
-  constructor(database: RowDatabase, install: (store: RowStore) => void) {
+  constructor(database: RowDatabase, budget: CacheBudget, install: (store: RowStore) => void) {
     this.#install = install;
     try {
-      this.#store = new RowStore(database, readTotals(database));
+      this.#store = new RowStore(database, budget, readTotals(database));
     } catch (thrown) {
       database.close();
       throw thrown;
@@ -21,7 +22,7 @@ export class RowImport {
   }
 
   addFrames(bytes: Uint8Array): void {
-    for (const [key, value] of this.#reader.push(bytes)) this.#store.insert(key, value);
+    for (const [key, value] of this.#reader.push(bytes)) this.#store.replace(key, undefined, value);
   }
 
   /** Waits while the write buffer is full. */

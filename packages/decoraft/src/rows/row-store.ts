@@ -4,32 +4,33 @@ import {
   NO_BYTES,
   rethrowFault,
   type Row,
-  type RowChange,
   type RowDatabase,
   type RowKey,
   type RowRange,
 } from '../base/index.js';
-import { BATCH_BYTES, type DeferredRow, Layer, weigh } from './layer.js';
-import { digestRow, RowTotals } from './totals.js';
+import type { CacheBudget } from './cache-budget.js';
+import { BATCH_BYTES, type DeferredRow, Layer, type RowSource, weigh } from './layer.js';
+import { RowCache } from './row-cache.js';
+import { digestRow, type RowDigest, RowTotals } from './totals.js';
 
 /** Above this size of the write buffer, no further entry should be applied. */
 const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
 
 /**
- * The rows of one state: a database, and a write buffer in front of it. A view freezes the top layer of the
- * buffer. Later changes stay in a new layer until the view has its checkpoint, so commands need not wait.
+ * The rows of one state: a database, with a write buffer and a cache in front of it. A view freezes the top layer
+ * of the buffer. Later changes stay in a new layer until the view has its checkpoint, so commands need not wait.
  */
 export class RowStore {
   /** The first error of the database. It is local to this node, and a command may have caught it. */
   failure: DecoraftError | undefined;
+  readonly cache: RowCache;
   readonly #database: RowDatabase;
   /** The oldest first. Each but the last belongs to an open view. */
   readonly #layers: Layer[];
-  /** A write needs the old value for the totals, and usually follows a read of it. */
-  #lastRead: RowChange | undefined;
   #isClosed = false;
 
-  constructor(database: RowDatabase, totals = new RowTotals()) {
+  constructor(database: RowDatabase, budget: CacheBudget, totals = new RowTotals()) {
+    this.cache = new RowCache(budget);
     this.#database = database;
     this.#layers = [new Layer(totals)];
   }
@@ -53,32 +54,39 @@ export class RowStore {
 
   get(key: RowKey): Uint8Array | undefined {
     this.#findDeferring(key)?.deferred.get(key)!.save();
-    if (this.#lastRead?.[0] !== key) this.#lastRead = [key, this.#read(key)];
-    return this.#lastRead[1];
+    const page = this.cache.find(key);
+    return page ? page.get(key)?.value : this.getUncached(key);
   }
 
   /** Deletes the row if there is no value. */
   set(key: RowKey, value: Uint8Array | undefined): void {
-    if (this.#subtract(key) || value) this.#add(this.#top, key, value);
+    // The totals lack a deferred row already.
+    if (this.#top.deferred.delete(key)) this.#add(this.#top, key, value);
+    else this.replace(key, this.get(key), value);
   }
 
-  /** Like {@link set}, for a key that has no row. */
-  insert(key: RowKey, value: Uint8Array): void {
-    this.#add(this.#top, key, value);
+  /** Like {@link set}, for a row that is not deferred, and whose current value is `before`. */
+  replace(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): void {
+    if (before) this.totals.add(digestRow(key, before), -1);
+    if (before ?? value) this.#add(this.#top, key, value);
   }
 
-  defer(key: RowKey, encode: () => Uint8Array): DeferredRow {
+  /** The row must not be deferred already. */
+  defer(key: RowKey, source: RowSource): DeferredRow {
+    const { stored } = source;
+    source.stored = undefined;
+    if (stored) this.totals.add(stored instanceof Uint8Array ? digestRow(key, stored) : stored, -1);
     // An empty row lists the key meanwhile.
-    if (!this.#subtract(key)) this.#top.set(key, NO_BYTES);
+    else this.#top.set(key, NO_BYTES);
     const row: DeferredRow = {
       prepareChange: () => {
         if (this.#layers.length > 1 && !this.#top.deferred.has(key)) row.save();
       },
       save: () => {
         const layer = this.#findDeferring(key)!;
-        const value = encode();
+        const value = source.encodeRow();
         layer.deferred.delete(key);
-        this.#add(layer, key, value);
+        source.stored = this.#add(layer, key, value);
         return weigh(key, value);
       },
     };
@@ -146,9 +154,11 @@ export class RowStore {
   close(): void {
     if (!this.#isClosed) this.#database.close();
     this.#isClosed = true;
+    this.cache.clear();
   }
 
-  #read(key: RowKey): Uint8Array | undefined {
+  /** Like {@link get}, for a row that is not deferred. */
+  getUncached(key: RowKey): Uint8Array | undefined {
     for (let at = this.#layers.length - 1; at >= 0; at--) {
       const value = this.#layers[at]!.get(key);
       if (value !== undefined) return value ?? undefined;
@@ -165,23 +175,18 @@ export class RowStore {
     return this.#layers.find(({ bytes, hold }) => bytes > 0 || hold) ?? this.#top;
   }
 
-  /** Takes a row out of the current totals. Returns whether it exists. */
-  #subtract(key: RowKey): boolean {
-    if (this.#top.deferred.delete(key)) return true;
-    const value = this.get(key);
-    if (value) this.totals.add(digestRow(key, value), -1);
-    return value !== undefined;
-  }
-
-  #add(layer: Layer, key: RowKey, value: Uint8Array | undefined): void {
-    if (this.#lastRead?.[0] === key) this.#lastRead = undefined;
+  /** Returns the share of the new value in the totals. */
+  #add(layer: Layer, key: RowKey, value: Uint8Array | undefined): RowDigest | undefined {
+    const layers = this.#layers;
+    const digest = value && digestRow(key, value);
+    this.cache.update(key, value);
     layer.set(key, value ?? null);
-    if (value) {
-      const digest = digestRow(key, value);
-      for (const { totals } of this.#layers.slice(this.#layers.indexOf(layer))) totals.add(digest, 1);
+    if (digest)
+      for (let at = layers.indexOf(layer); at < layers.length; at++) layers[at]!.totals.add(digest, 1);
+    if (layer.bytes >= BATCH_BYTES) {
+      const oldest = this.#findOldest();
+      if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
     }
-    if (layer.bytes < BATCH_BYTES) return;
-    const oldest = this.#findOldest();
-    if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
+    return digest;
   }
 }

@@ -8,7 +8,7 @@ import {
   NO_BYTES,
   type RowKey,
 } from '../base/index.js';
-import { MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
+import { decodeUint32, MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
 
 /** The lengths of key and value, in a frame. */
 export const ROW_HEAD_BYTES = 6;
@@ -21,7 +21,7 @@ interface Sum {
 
 /** The share of one row in the totals. */
 export interface RowDigest {
-  readonly prefix: RowKey;
+  readonly machine: number;
   readonly bytes: number;
   readonly words: readonly number[];
 }
@@ -31,7 +31,7 @@ const hasher = new Hasher128();
 /** Snapshots store the sum of these hashes, so another hash needs a new format of snapshots. */
 export function digestRow(key: RowKey, value: Uint8Array): RowDigest {
   return {
-    prefix: key.slice(0, MACHINE_PREFIX_BYTES),
+    machine: decodeUint32(key),
     bytes: ROW_HEAD_BYTES + key.length + value.length,
     words: hasher.reset(key.length).update(value).updateLatin1(key).digestWords(),
   };
@@ -42,8 +42,8 @@ export function digestRow(key: RowKey, value: Uint8Array): RowDigest {
  * rows have equal totals, whatever the order of the writes.
  */
 export class RowTotals {
-  /** By the prefix of the machine. Omits machines without rows. */
-  readonly #sums = new Map<RowKey, Sum>();
+  /** By the ID of the machine. Omits machines without rows. */
+  readonly #sums = new Map<number, Sum>();
 
   /** @throws DecoraftError `Corrupted` */
   static decode(bytes: Uint8Array): RowTotals {
@@ -51,8 +51,8 @@ export class RowTotals {
     const reader = new ByteReader(bytes);
     try {
       while (reader.remaining > 0) {
-        const prefix = bytesToKey(reader.raw(MACHINE_PREFIX_BYTES));
-        totals.add({ prefix, bytes: reader.u53(), words: Array.from({ length: 4 }, () => reader.u32()) }, 1);
+        const machine = decodeUint32(bytesToKey(reader.raw(MACHINE_PREFIX_BYTES)));
+        totals.add({ machine, bytes: reader.u53(), words: Array.from({ length: 4 }, () => reader.u32()) }, 1);
       }
     } catch (cause) {
       throw new DecoraftError('Corrupted', 'cannot read the totals of the rows in the snapshot', { cause });
@@ -62,26 +62,29 @@ export class RowTotals {
 
   /** The size of all rows as frames. */
   get bytes(): number {
-    return [...this.#sums.values()].reduce((total, { bytes }) => total + bytes, 0);
+    let total = 0;
+    for (const { bytes } of this.#sums.values()) total += bytes;
+    return total;
   }
 
-  add({ bytes, prefix, words }: RowDigest, sign: 1 | -1): void {
-    let sum = this.#sums.get(prefix);
-    if (!sum) this.#sums.set(prefix, (sum = { bytes: 0, words: [0, 0, 0, 0] }));
+  add({ bytes, machine, words }: RowDigest, sign: 1 | -1): void {
+    let sum = this.#sums.get(machine);
+    if (!sum) this.#sums.set(machine, (sum = { bytes: 0, words: [0, 0, 0, 0] }));
     sum.bytes += sign * bytes;
     for (let at = 0; at < words.length; at++) sum.words[at] = (sum.words[at]! + sign * words[at]!) | 0;
-    if (sum.bytes === 0) this.#sums.delete(prefix);
+    if (sum.bytes === 0) this.#sums.delete(machine);
   }
 
   encode(): Uint8Array {
     const writer = new ByteWriter();
-    for (const prefix of [...this.#sums.keys()].toSorted()) writer.raw(this.#encodeSum(prefix));
+    for (const machine of [...this.#sums.keys()].toSorted((one, other) => one - other))
+      writer.raw(this.#encodeSum(machine));
     return writer.finish();
   }
 
   /** Returns the bytes that stand for its rows in the hash of a machine. */
   encodeMachine(machine: number): Uint8Array {
-    return this.#encodeSum(encodeUint32(machine));
+    return this.#encodeSum(machine >>> 0);
   }
 
   copy(): RowTotals {
@@ -98,10 +101,10 @@ export class RowTotals {
     );
   }
 
-  #encodeSum(prefix: RowKey): Uint8Array {
-    const sum = this.#sums.get(prefix);
+  #encodeSum(machine: number): Uint8Array {
+    const sum = this.#sums.get(machine);
     if (!sum) return NO_BYTES;
-    const writer = new ByteWriter().raw(keyToBytes(prefix)).u53(sum.bytes);
+    const writer = new ByteWriter().raw(keyToBytes(encodeUint32(machine))).u53(sum.bytes);
     for (const word of sum.words) writer.u32(word >>> 0);
     return writer.finish();
   }

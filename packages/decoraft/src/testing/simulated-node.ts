@@ -22,7 +22,7 @@ import {
   type NodeDescription,
   type RaftService,
 } from '../server/index.js';
-import { entities, getEntityOptions, type StateMachine } from '../state-machine/index.js';
+import type { StateMachine } from '../state-machine/index.js';
 import { durableReplicaStore, durableStorage } from '../storage/index.js';
 import { createNondeterminismError } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
@@ -32,6 +32,8 @@ import { integerBetween, MachineClock, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 import type { World } from './world.js';
 
+/** No call may notice the cache, so the processes of a node take turns with these values of `cacheBytes`. */
+const CACHE_SIZES = [0, 2 ** 26, 12_000];
 /** Maximum clock difference from world time. */
 const CLOCK_SKEW_MS = 2_000;
 /** Small, so that every run uses many segments. */
@@ -235,21 +237,15 @@ export class SimulatedNode {
       onUncaught: (error) => world.fail(error),
     });
     const { build } = this;
-    const machines = placement?.root === PLACED_GROUP ? {} : this.#createMachines(build, this.#lives);
+    const machines = placement?.root === PLACED_GROUP ? {} : this.#createMachines(build);
     const life: Life = { number: ++this.#lives, process, build, machines, node: undefined };
     this.#life = life;
     world.network.switchOn(this.id, this.address);
     process.schedule(0, 'start', () => void this.#run(life));
   }
 
-  #createMachines(build: Machines, earlierLives: number): Record<string, StateMachine> {
-    const hasSmallCache = (stableHash(this.id) + earlierLives) % 2 === 0;
-    return Object.fromEntries(
-      Object.entries(build).map(([name, create]) => [
-        name,
-        hasSmallCache ? withSmallCache(create()) : create(),
-      ]),
-    );
+  #createMachines(build: Machines): Record<string, StateMachine> {
+    return Object.fromEntries(Object.entries(build).map(([name, create]) => [name, create()]));
   }
 
   #createServices(): Record<string, Service> {
@@ -357,7 +353,7 @@ export class SimulatedNode {
         return replicas.remove(group);
       };
       const describePlaced = () => ({
-        machines: { ...this.#createMachines(life.build, life.number), [PROBE]: new ProgressProbe() },
+        machines: { ...this.#createMachines(life.build), [PROBE]: new ProgressProbe() },
         // A group that has upgraded may move here before this node is upgraded. Its replica waits for that.
         onFatal: (error: unknown) => {
           if (!hasCode(error, 'SchemaMismatch') || life.build === this.#options.getBuild()) ended(error);
@@ -371,7 +367,11 @@ export class SimulatedNode {
           services: this.#createServices(),
           membership,
           // The real heap must not influence a run.
-          settings: { ...settings, maxHeapFraction: 1 },
+          settings: {
+            cacheBytes: CACHE_SIZES[(stableHash(id) + life.number) % CACHE_SIZES.length]!,
+            ...settings,
+            maxHeapFraction: 1,
+          },
           limits: this.#limits,
           listen: address,
           onFatal: ended,
@@ -411,10 +411,4 @@ function toSecurityOptions({ authorize, ...access }: AccessOptions): SecurityOpt
     authorize:
       authorize && ((principal, call) => call.target.startsWith('simulation-') || authorize(principal, call)),
   };
-}
-
-/** Sleep must be invisible, so every second process of a node keeps only one entity awake. */
-function withSmallCache(machine: StateMachine): StateMachine {
-  const type = machine.constructor as new () => StateMachine;
-  return getEntityOptions(machine) ? entities(type, { cacheBytes: 0 }) : machine;
 }

@@ -31,7 +31,10 @@ function createWorkload(rows: MachineRows, model: Model, seed: number): (count: 
       if (!deferred.has(key))
         deferred.set(
           key,
-          rows.defer(key, () => (deferred.delete(key), toBytes(model.get(key)!))),
+          rows.defer(key, {
+            stored: rows.get(key),
+            encodeRow: () => (deferred.delete(key), toBytes(model.get(key)!)),
+          }),
         );
     },
     (key) => expect(rows.get(key) && Buffer.from(rows.get(key)!).toString()).toBe(model.get(key)),

@@ -48,6 +48,11 @@ export interface NodeSettings {
    */
   readonly maxHeapFraction: number;
   /**
+   * The estimated memory of the awake entities and cached rows of all groups together, in bytes. By default, a 24th
+   * of the heap's limit. The cache never takes more than half of what {@link maxHeapFraction} allows.
+   */
+  readonly cacheBytes?: number;
+  /**
    * Milliseconds after which deleted or overwritten data is in no file of a running node's data directory,
    * also in an idle group. A group that changes rewrites its files twice in this time, so allow at least four
    * times as long as that takes. At least 1,000, and 7 days by default. Backups have their own `retentionMs`.
@@ -142,6 +147,7 @@ const NODE_SETTING_TYPES = {
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
+  cacheBytes: is.integer(0),
   maxHistoryMs: is.withDefault(is.integer(1_000), 7 * DAY_MS),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
 };

@@ -8,6 +8,12 @@ import type { DivergenceChecker } from './divergence.js';
 const MARKS_PER_SNAPSHOT = 64;
 /** Ten times the time that a snapshot takes to encode a byte. */
 const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
+/**
+ * A snapshot only links the files of the rows. But it also makes the engine write a small file, and soon merge that
+ * with all others. So large rows stretch `snapshotApplyMs`: once for each of these bytes, up to this factor.
+ */
+const ROW_BYTES_PER_INTERVAL = 8 * 2 ** 20;
+const MAX_ROW_FACTOR = 4;
 
 /** Above this size, a state takes long enough to encode or send that the node avoids doing so twice. */
 export const LARGE_BYTES = 8 * 2 ** 20;
@@ -15,7 +21,7 @@ export const LARGE_BYTES = 8 * 2 ** 20;
 export interface ReplayCostOptions {
   readonly log: LogStore;
   readonly settings: HostSettings;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'snapshotBytes'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'rowBytes' | 'snapshotBytes'>;
   readonly checker: Pick<DivergenceChecker, 'countReportsAfter'>;
 }
 
@@ -80,10 +86,11 @@ export class ReplayCost {
     const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
     if (commands === 0) return 0;
     const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
+    const rowFactor = Math.min(Math.max(1, group.rowBytes / ROW_BYTES_PER_INTERVAL), MAX_ROW_FACTOR);
     return Math.max(
       commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
       this.bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),
-      this.#applyMs / Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
+      this.#applyMs / Math.max(rowFactor * settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
     );
   }
 }

@@ -22,6 +22,7 @@ import {
   GroupService,
   GroupState,
   type HostPorts,
+  type HostSettings,
   listMembers,
   LocalEventObservers,
   MemberDirectory,
@@ -46,12 +47,7 @@ import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
 import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
-import {
-  EntityMemory,
-  type NondeterministicCommand,
-  Replica,
-  shareStack,
-} from '../../state-machine/index.js';
+import { type NondeterministicCommand, Replica, shareStack } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
 import { HistoryExpiry } from '../history/history-expiry.js';
@@ -60,6 +56,7 @@ import { ServiceCallDuty } from '../workflows/service-call-duty.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
+import { CacheBudget } from '../../rows/index.js';
 import { processHeap, processMemory } from './process-heap.js';
 import { createErasureMethod } from '../erasure/erasure-service.js';
 import type { RaftEvents } from './raft-events.js';
@@ -71,9 +68,9 @@ const LARGE_ENTITY =
 const LARGE_MACHINE =
   'a machine has more than 32 MB in the heap, which every snapshot and restart must process; keep data that grows in a table()';
 
-/** A quarter of the default quota, because sizes are estimates. */
-const ENTITY_HEAP_FRACTION = 1 / 8;
-const entityMemoryByServer = new WeakMap<object, EntityMemory>();
+/** Garbage makes the heap up to three times as large as its contents, and the log needs memory too. */
+const CACHE_FRACTION = 1 / 24;
+const cacheByServer = new WeakMap<object, CacheBudget>();
 const readsByServer = new WeakMap<object, ReadScheduler>();
 const volumeByServer = new WeakMap<object, Volume>();
 
@@ -250,22 +247,30 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   };
 }
 
+function createCache({ cacheBytes, maxHeapFraction }: HostSettings): CacheBudget {
+  const limitBytes = Math.min(processHeap.limitBytes, processMemory.limitBytes);
+  if (limitBytes === Infinity) return new CacheBudget(cacheBytes);
+  // A full cache alone must not make the node full.
+  return new CacheBudget(
+    Math.min(cacheBytes ?? CACHE_FRACTION * limitBytes, (maxHeapFraction / 2) * limitBytes),
+  );
+}
+
 function createState(
-  { events, server }: GroupOptions,
-  { heap, logger }: HostPorts,
+  { events, server, settings }: GroupOptions,
+  { logger }: HostPorts,
   meters: GroupMeters,
   serviceCalls: ServiceCallDuty,
 ): LocalState {
   const history = new CommandHistory();
-  const entityMemory =
-    entityMemoryByServer.get(server) ?? new EntityMemory(ENTITY_HEAP_FRACTION * heap.limitBytes);
-  entityMemoryByServer.set(server, entityMemory);
+  const cache = cacheByServer.get(server) ?? createCache(resolveSettings(settings));
+  cacheByServer.set(server, cache);
   const isDevelopment = process.env['NODE_ENV'] !== 'production';
   const replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => state.group.getExternalHashes(),
-      entityMemory,
+      cache,
       project: localProject,
       beforeChange: serviceCalls.noteChange,
       onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),

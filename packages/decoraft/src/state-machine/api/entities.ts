@@ -6,8 +6,8 @@ import { instantiate } from '../realm/realm.js';
 /** Options of {@link entities}. They may differ between nodes. */
 export interface EntityOptions {
   /**
-   * The estimated memory of the entities that stay awake in one group, in bytes. 32 MiB by default; with 0, only
-   * the latest one stays awake. All classes and groups of a node together keep at most an eighth of its heap.
+   * The most estimated memory of this class's awake entities in one group, in bytes. With 0, only the latest one stays
+   * awake. By default, only the node's setting `cacheBytes` applies, which all entities and rows share.
    */
   readonly cacheBytes?: number;
 }
@@ -17,7 +17,9 @@ declare const CLASS: unique symbol;
 /** The result of {@link entities}: it takes the place of a machine. */
 export type Entities<Machine extends StateMachine> = StateMachine & { readonly [CLASS]: Machine };
 
-const OPTIONS = is.options<EntityOptions>({ cacheBytes: is.withDefault(is.integer(0), 32 * 2 ** 20) });
+const OPTIONS = is.options<EntityOptions>({
+  cacheBytes: is.withDefault(is.integer(0), Number.MAX_SAFE_INTEGER),
+});
 
 const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
 

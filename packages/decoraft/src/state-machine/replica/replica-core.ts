@@ -24,7 +24,7 @@ import {
   type SubscriptionId,
   type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
-import { GroupRows, type RowImport } from '../../rows/index.js';
+import { type CacheBudget, GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
 import type { BugListener } from '../state/bugs.js';
 import { MachineDecoder } from '../state/machine-decoder.js';
@@ -87,6 +87,8 @@ export interface CoreOptions extends CommandListeners, InterventionListener {
    */
   readonly getExternalHashes?: () => readonly MachineHash[];
   readonly project?: Project;
+  /** The memory for awake entities and cached rows, which the groups of a node share. */
+  readonly cache?: CacheBudget;
   readonly onBug?: BugListener;
   /** Receives single machines of more than 32 MB when they are encoded, and again at twice the size. Must not throw. */
   readonly onLargeMachine?: (name: string, bytes: number) => void;
@@ -133,7 +135,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly #ownSnapshots: OwnSnapshots = new OwnSnapshots(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
-  readonly rows = new GroupRows();
+  readonly rows: GroupRows;
   #time = 0;
   #applied = 0;
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
@@ -195,6 +197,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
     const dispatcher = new MachineDispatcher(machines, codec, calls);
     const common = { calls, codec, dispatcher, effects, features, live, machines, subscriptions, tables };
+    this.rows = new GroupRows(options.cache);
     this.codec = codec;
     this.options = options;
     this.machines = machines;
@@ -211,6 +214,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       quotas,
       views,
       listeners: options,
+      cache: this.rows.cache,
     });
     this.queries = new QueryRunner({
       ...common,

@@ -20,15 +20,14 @@ export interface MemoryImage {
  * is no longer reachable takes its image along.
  */
 export class BeforeImages {
-  readonly #images = new WeakMap<object, object>();
-  #isEmpty = true;
+  #images: WeakMap<object, object> | undefined;
 
   has(value: object): boolean {
-    return this.#images.has(value);
+    return this.#find(value) !== undefined;
   }
 
   save(value: object): void {
-    this.#isEmpty = false;
+    this.#images ??= new WeakMap();
     this.#images.set(value, createImage(value));
   }
 
@@ -46,7 +45,7 @@ export class BeforeImages {
   }
 
   #find(value: object): object | undefined {
-    return this.#isEmpty ? undefined : this.#images.get(value);
+    return this.#images?.get(value);
   }
 }
 

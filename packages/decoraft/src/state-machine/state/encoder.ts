@@ -154,8 +154,8 @@ export class StateEncoder {
   /** Containers whose contents must be written, in order of their numbers. */
   readonly #containers = new ContainerQueue();
   /** Containers with the tag `irregular`. */
-  readonly #irregular = new Set<Container>();
-  readonly #memories = new SharedBufferViews();
+  #irregular: Set<Container> | undefined;
+  #memories: SharedBufferViews | undefined;
 
   constructor(root: unknown, where: string) {
     this.#root = root;
@@ -278,12 +278,13 @@ export class StateEncoder {
   }
 
   #irregularContainer(value: Container, image: object): void {
+    this.#irregular ??= new Set();
     this.#irregular.add(value);
     this.#container(TAG.irregular, value, getIntegrityLevel(image) + (Array.isArray(image) ? IS_ARRAY : 0));
   }
 
   #begin(container: Container): OpenContainer {
-    const isIrregular = this.#irregular.has(container);
+    const isIrregular = this.#irregular?.has(container);
     if (!isIrregular && (container instanceof Map || container instanceof Set))
       return this.#beginCollection(container);
     const image = this.#images.getObject(container);
@@ -399,6 +400,7 @@ export class StateEncoder {
     }
     if (bytes.length > MAX_BYTES)
       this.#reject(owner, segment, 'holds 4 GiB of memory or more, which is above the limit');
+    this.#memories ??= new SharedBufferViews();
     this.#memories.note(memory, { owner, segment });
     this.#writer.u8(TAG.memory).u8(code).bytes(normalizeNaN(value, bytes));
   }
@@ -407,7 +409,7 @@ export class StateEncoder {
    * Rejects overlapping views: each view is restored with its own memory, so they would no longer share it.
    */
   #rejectSharedMemory(): void {
-    const overlap = this.#memories.findOverlap();
+    const overlap = this.#memories?.findOverlap();
     if (overlap)
       this.#reject(overlap.owner, overlap.segment, 'shares memory with another part of the state: copy it');
   }

@@ -90,6 +90,11 @@ export class Intake {
       this.refuse('memory that a derived field shows too');
   }
 
+  /** Freezes the copied objects and arrays. Must follow {@link finish}. */
+  freeze(): void {
+    for (const copy of this.#copies?.values() ?? []) if (getKind(copy) === 'plain') Object.freeze(copy);
+  }
+
   /** A copy would neither be a `Buffer`, nor share its memory with other views. */
   #keep(binary: object): object {
     (this.#uncopied ??= new Set()).add(getMemory(binary));
@@ -189,8 +194,7 @@ export function createRefusal(where: string, fault: string): DecoraftError {
 }
 
 /** Returns a copy of a whole state. @throws DecoraftError `InvalidArgument` if it is not data. */
-export function copyState(state: unknown, where: string): unknown {
-  const intake = new Intake();
+export function copyState(state: unknown, where: string, intake = new Intake()): unknown {
   const copy = intake.take(state);
   intake.finish();
   if (intake.fault !== undefined) throw createRefusal(where, intake.fault);

@@ -58,7 +58,7 @@ export function resetDerived(instance: StateMachine, { names, initial }: Derived
  * replayed the log.
  */
 export class PendingFields {
-  #names: ReadonlySet<string> = new Set();
+  #names = NO_DERIVED_FIELDS.names;
   #initial = NO_DERIVED_FIELDS.initial;
 
   get names(): ReadonlySet<string> {
@@ -232,14 +232,17 @@ export function adoptState(machine: AdoptingMachine, where: string): void {
 }
 
 /** Copies all fields as the undo log would, or returns false and changes nothing. */
-function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine): boolean {
+export function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine): boolean {
   // Only the undo log needs instances of classes to survive a copy.
   if (!isTransactional && (instance.snapshot || derived.names.size > 0)) return false;
   const intake = new Intake();
   const copies: Fields = {};
-  for (const [field, value] of Object.entries(instance))
-    if (!isEvent(value))
-      copies[field] = intake.take(value, field, !instance.snapshot && !derived.names.has(field));
+  for (const field of Object.keys(instance)) {
+    const value = (instance as unknown as Fields)[field];
+    if (isEvent(value)) continue;
+    const copy = intake.take(value, field, !instance.snapshot && !derived.names.has(field));
+    if (copy !== value) copies[field] = copy;
+  }
   intake.finish();
   if (intake.fault === undefined) Object.assign(instance, copies);
   return intake.fault === undefined;

@@ -3,8 +3,7 @@ import { DecoraftError, forbidContext, type RowKey } from '../../base/index.js';
 import { decodeKey, encodeKey } from '../../rows/index.js';
 import { TableField, withTables } from '../api/table.js';
 import { encodeState } from './encoder.js';
-import { copyState } from './intake.js';
-import { findReachable, getKind } from './object-graph.js';
+import { copyState, Intake } from './intake.js';
 import { type Realm, runPure } from '../realm/realm.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
@@ -61,8 +60,9 @@ export function hideTables(instance: object, names: readonly string[]): void {
 
 /** Returns a copy with frozen objects and arrays, which also decode as frozen. Throws like `copyState`. */
 export function copyFrozen(value: unknown, where: string): unknown {
-  const copy = copyState(value, where);
-  for (const object of findReachable([copy])) if (getKind(object) === 'plain') Object.freeze(object);
+  const intake = new Intake();
+  const copy = copyState(value, where, intake);
+  intake.freeze();
   return copy;
 }
 
@@ -84,10 +84,12 @@ export function encodeRow(
     const problem = `a value takes ${value.length} bytes, but a row holds ${MAX_VALUE_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);
   }
-  const entries = Object.entries(indexes).flatMap(([name, getKey]) => {
+  const entries: RowKey[] = [];
+  for (const name of Object.keys(indexes)) {
+    const getKey = indexes[name]!;
     const place = `${where}.index('${name}')`;
     const indexKey = callPure(realm, place, () => getKey(copy, decodeKey(key, 0)[0]));
-    return indexKey === undefined ? [] : encodeKey(name, place) + encodeKey(indexKey, place, 'index');
-  });
+    if (indexKey !== undefined) entries.push(encodeKey(name, place) + encodeKey(indexKey, place, 'index'));
+  }
   return { key, entries, value };
 }

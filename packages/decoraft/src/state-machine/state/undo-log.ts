@@ -67,7 +67,7 @@ export class UndoLog implements Owner {
     this.#machine = machine;
     this.#fields = machine.instance as unknown as Properties;
     this.#names = Object.keys(this.#fields);
-    this.#values = Object.values(this.#fields);
+    this.#values = this.#names.map((name) => this.#fields[name]);
   }
 
   /**
@@ -290,7 +290,10 @@ export class UndoLog implements Owner {
     for (const undo of this.#undo.toReversed()) undo();
     const fields = this.#fields;
     for (const name of Object.keys(fields)) if (!this.#names.includes(name)) delete fields[name];
-    for (const [at, name] of this.#names.entries()) Reflect.set(fields, name, this.#values[at]);
+    this.#names.forEach((name, at) => {
+      const before = this.#values[at];
+      if (before === undefined || !Object.is(fields[name], before)) Reflect.set(fields, name, before);
+    });
   }
 }
 

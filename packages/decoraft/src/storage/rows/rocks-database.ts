@@ -19,6 +19,7 @@ import {
   systemClock,
 } from '../../base/index.js';
 import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptors/index.js';
+import { getRangeAfter } from '../../rows/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
 import { copyRows } from './copy-rows.js';
 import { createOnThread, ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js';
@@ -135,7 +136,7 @@ export class RocksRows implements RowDatabase {
       }
     } catch (thrown) {
       if (!this.#isLive || !releaseSpare(thrown)) throw this.#explainRead(thrown);
-      yield* this.scan(getRangeAfter(range, lastKey));
+      yield* this.scan(lastKey === undefined ? range : getRangeAfter(range, lastKey));
     }
   }
 
@@ -479,12 +480,6 @@ function tryDestroy(database: RocksDatabase | undefined): void {
   } catch {
     // Its folder is deleted in any case.
   }
-}
-
-/** Returns the part of a range that a scan has not reached. */
-function getRangeAfter(range: RowRange, lastKey: RowKey | undefined): RowRange {
-  if (lastKey === undefined) return range;
-  return range.isReversed ? { ...range, to: lastKey } : { ...range, from: `${lastKey}\0` };
 }
 
 /** A Buffer behaves differently, and no replica may notice where a row was. */

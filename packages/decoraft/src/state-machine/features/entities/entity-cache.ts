@@ -1,41 +1,19 @@
+import type { CacheBudget } from '../../../rows/index.js';
 import type { Entity } from './entity.js';
 
-/** A limit for the caches of all machines and groups of a node together. */
-export class EntityMemory {
-  readonly caches = new Set<EntityCache>();
-  bytes = 0;
-  readonly #maxBytes: number;
-
-  constructor(maxBytes = Infinity) {
-    this.#maxBytes = maxBytes;
-  }
-
-  /** Evicts from the largest caches until all fit. */
-  trim(spared: Entity | undefined): void {
-    while (this.bytes > this.#maxBytes) {
-      const largest = [...this.caches].reduce((one, other) => (other.bytes > one.bytes ? other : one));
-      if (!largest.evictOne(spared)) return;
-    }
-  }
-}
-
-/**
- * The entities in the heap. Selects those to evict with the clock algorithm, which costs a hit only a flag.
- */
+/** The entities of one class that are in the heap. The budget of the node decides which of them leave. */
 export class EntityCache {
-  bytes = 0;
+  readonly #budget: CacheBudget;
+  /** See `EntityOptions.cacheBytes`. */
   readonly #maxBytes: number;
-  readonly #memory: EntityMemory;
-  readonly #trySave: (entity: Entity) => boolean;
   readonly #entities = new Map<string, Entity>();
   /** Continues through later changes. A new iterator would have to skip all deleted entries again. */
   #hand = this.#entities.values();
+  #bytes = 0;
 
-  /** @param trySave Called before an eviction. Returns false if the entity must stay. */
-  constructor(maxBytes: number, memory: EntityMemory, trySave: (entity: Entity) => boolean) {
+  constructor(budget: CacheBudget, maxBytes: number) {
+    this.#budget = budget;
     this.#maxBytes = maxBytes;
-    this.#memory = memory;
-    this.#trySave = trySave;
   }
 
   get size(): number {
@@ -48,12 +26,15 @@ export class EntityCache {
 
   add(entity: Entity): void {
     this.#entities.set(entity.key, entity);
-    this.#memory.caches.add(this);
+    this.#budget.add(entity);
+    this.#budget.pinned = entity;
     this.recount(entity);
   }
 
   delete(entity: Entity): void {
-    this.#remove(entity);
+    this.#entities.delete(entity.key);
+    this.#count(entity, 0);
+    this.#budget.delete(entity);
     // An iterator that never advances retains all earlier hash tables of its Map, with their entities.
     this.#advance();
   }
@@ -67,40 +48,25 @@ export class EntityCache {
     this.#count(entity, entity.footprint.estimate(entity));
   }
 
-  /** Evicts entities until the others fit. */
-  trim(spared: Entity | undefined): void {
-    while (this.bytes > this.#maxBytes) if (!this.evictOne(spared)) break;
-    this.#memory.trim(spared);
-  }
-
-  /** Returns false if no entity can leave. */
-  evictOne(spared: Entity | undefined): boolean {
-    // Each entity may be skipped once because it was used.
-    for (let left = 2 * this.size; left > 0; left--) {
+  /** Evicts until both the limit of the class and the budget hold. @param used The entity of the next call. */
+  trim(used: Entity | undefined): void {
+    this.#budget.pinned = used;
+    while (this.#bytes > this.#maxBytes && this.size > (used ? 1 : 0)) {
       const entity = this.#advance()!;
-      if (entity === spared) continue;
-      if (!entity.isUsed) return this.#trySave(entity) && this.#remove(entity);
-      entity.isUsed = false;
+      if (entity.uses > 0) entity.uses = 0;
+      else if (entity !== used && !entity.evict()) break;
     }
-    return false;
+    this.#budget.trim();
   }
 
-  /** Returns the next entities of the clock, so that repeated calls reach all of them. */
+  /** Returns the next entities in turn, so that repeated calls reach all of them. */
   takeTurns(limit: number): readonly Entity[] {
     return Array.from({ length: Math.min(limit, this.size) }, () => this.#advance()!);
   }
 
-  #remove(entity: Entity): boolean {
-    const wasCached = this.#entities.delete(entity.key);
-    this.#count(entity, 0);
-    if (this.size === 0) this.#memory.caches.delete(this);
-    return wasCached;
-  }
-
   #count(entity: Entity, bytes: number): void {
-    this.bytes += bytes - entity.bytes;
-    this.#memory.bytes += bytes - entity.bytes;
-    entity.bytes = bytes;
+    this.#bytes += bytes - entity.bytes;
+    this.#budget.resize(entity, bytes);
   }
 
   #advance(): Entity | undefined {

@@ -20,7 +20,7 @@
  */
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
-import type { MachineRows } from '../../../rows/index.js';
+import type { CacheBudget, MachineRows } from '../../../rows/index.js';
 import { CallFailed, type UserCall, type UserCalls } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -34,13 +34,13 @@ import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
 import { digestFields } from '../../state/value-digest.js';
 import { Entity } from './entity.js';
-import { EntityCache, type EntityMemory } from './entity-cache.js';
+import { EntityCache } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 import type { Usage } from '../../replica/common/shortage.js';
-import type { SemanticsSource } from '../../semantics/versions.js';
+import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -60,7 +60,7 @@ export interface EntityStoreOptions {
   readonly machine: VersionedMachine;
   readonly ownership: Ownership;
   readonly cacheBytes: number;
-  readonly memory: EntityMemory;
+  readonly budget: CacheBudget;
   readonly rows: MachineRows;
   readonly indexer: MachineIndexes;
   readonly tables: TableStores;
@@ -95,11 +95,15 @@ export class EntityStore {
   constructor(options: EntityStoreOptions) {
     this.#options = options;
     this.#rows = new EntityRows(options.rows, options.indexer);
-    this.#cache = new EntityCache(options.cacheBytes, options.memory, (entity) => this.#trySave(entity));
+    this.#cache = new EntityCache(options.budget, options.cacheBytes);
   }
 
   get machine(): RegisteredMachine {
     return this.#options.machine.active;
+  }
+
+  get semantics(): Semantics {
+    return this.#options.core.semantics;
   }
 
   get indexer(): MachineIndexes {
@@ -138,7 +142,7 @@ export class EntityStore {
     this.#countQuery();
     this.#cache.trim(cached);
     if (cached?.switchCount === this.#switchCount) {
-      cached.isUsed = true;
+      cached.uses += 1;
       return cached;
     }
     if (cached) {
@@ -146,7 +150,7 @@ export class EntityStore {
       this.#cache.delete(cached);
     }
     checkEntityKey(this.machine.name, key);
-    const entity = new Entity(this.#options.core, key, this.#rows.get(key));
+    const entity = new Entity(this, key, this.#rows.get(key));
     entity.switchCount = this.#switchCount;
     if (entity.exists) this.#cache.add(entity);
     return entity;
@@ -185,7 +189,7 @@ export class EntityStore {
 
   /** See `InstanceKeys.copy`. */
   copy(key: string, record = this.readRecord(key)): RegisteredMachine {
-    return this.#wakeLocally(new Entity(this.#options.core, key, record));
+    return this.#wakeLocally(new Entity(this, key, record));
   }
 
   /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
@@ -320,7 +324,7 @@ export class EntityStore {
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
-    this.destroy(this.#cache.get(key) ?? new Entity(this.#options.core, key, this.#rows.get(key)));
+    this.destroy(this.#cache.get(key) ?? new Entity(this, key, this.#rows.get(key)));
     if (!record) return;
     const { header } = decodeRecord(record);
     this.#rows.set(key, record);
@@ -618,25 +622,22 @@ export class EntityStore {
 
   #markChanged(entity: Entity): void {
     const { header, indexed, key } = entity;
-    entity.unsaved ??= this.#rows.defer(key, () => this.#encode(entity));
+    entity.unsaved ??= this.#rows.defer(key, entity);
     this.#rows.updateIndexes(key, indexed, header);
     entity.indexed = { ...header };
   }
 
-  #encode(entity: Entity): Uint8Array {
-    const record = entity.encode();
-    entity.unsaved = undefined;
-    if (record.length > this.#largeBytes) {
-      this.#largeBytes = 2 * record.length;
-      this.#options.onLarge?.({ machine: this.machine.name, key: entity.key, bytes: record.length });
-    }
-    return record;
+  noteSaved(key: string, bytes: number): void {
+    if (bytes <= this.#largeBytes) return;
+    this.#largeBytes = 2 * bytes;
+    this.#options.onLarge?.({ machine: this.machine.name, key, bytes });
   }
 
   /** An entity stays awake if the disk has failed, which stops the node. */
-  #trySave(entity: Entity): boolean {
+  evict(entity: Entity): boolean {
     try {
       entity.unsaved?.save();
+      this.#cache.delete(entity);
       return true;
     } catch {
       return false;

@@ -1,6 +1,6 @@
 import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
-import type { DeferredRow } from '../../../rows/index.js';
+import { CacheItem, type DeferredRow, type RowSource } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
@@ -16,6 +16,7 @@ import {
   encodeMachineState,
   getFields,
   restoreMachineState,
+  tryCopyFields,
 } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
@@ -29,8 +30,15 @@ import type { SemanticsSource } from '../../semantics/versions.js';
 import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
+/** The members of `EntityStore` that its entities use. */
+interface Store extends SemanticsSource {
+  /** Returns false if the entity must stay in the cache. */
+  evict(entity: Entity): boolean;
+  noteSaved(key: string, recordBytes: number): void;
+}
+
 /** One entity in the heap: its record, and its instance once a call has needed it. */
-export class Entity implements TimerStore {
+export class Entity extends CacheItem implements RowSource, TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
   /** The encoded fields, at `header.version`; `undefined` after a command, unless it {@link hasHooks}. */
@@ -46,24 +54,24 @@ export class Entity implements TimerStore {
   exists: boolean;
   /** Set while the record differs from the stored one. */
   unsaved: DeferredRow | undefined;
-  /** Whether it was called since the cache last looked at it. */
-  isUsed = true;
+  stored: RowSource['stored'];
   /** The number of tables that its store had switched to when it was loaded. A later one needs a new instance. */
   switchCount = 0;
   readonly footprint = new Footprint();
-  /** The memory that the cache has counted for it. */
-  bytes = 0;
   /** The header as the indexes show it. */
   indexed: Indexed;
-  readonly #core: SemanticsSource;
+  readonly #store: Store;
   /** Key and state at the last {@link measure}, plus all that was stored since. Differs between replicas. */
   #maxBytes = Infinity;
 
   /** @param record `undefined` for an entity that does not exist. */
-  constructor(core: SemanticsSource, key: string, record: Uint8Array | undefined) {
+  constructor(store: Store, key: string, record: Uint8Array | undefined) {
+    super();
     // A copy, because a view would keep a larger buffer.
-    const stored = record && decodeRecord(new Uint8Array(record));
-    this.#core = core;
+    const bytes = record && new Uint8Array(record);
+    const stored = bytes && decodeRecord(bytes);
+    this.stored = bytes;
+    this.#store = store;
     this.key = key;
     this.header = stored?.header ?? {
       timers: NOT_INDEXED.timers,
@@ -108,6 +116,17 @@ export class Entity implements TimerStore {
     const fields = this.#encodeFields(machine);
     header.deletedFields = fields.deletedFields;
     return encodeRecord({ header, state: fields.state });
+  }
+
+  encodeRow(): Uint8Array {
+    const record = this.encode();
+    this.unsaved = undefined;
+    this.#store.noteSaved(this.key, record.length);
+    return record;
+  }
+
+  evict(): boolean {
+    return this.#store.evict(this);
   }
 
   /** Sets {@link state}, so that dropping the instance undoes the next command. The record stays the same. */
@@ -195,7 +214,9 @@ export class Entity implements TimerStore {
     this.#maxBytes = Infinity;
     setKey(instance, key);
     hideTables(instance, active.tables);
-    adoptState(machine, machine.name);
+    // The initial values may be constants of the program, so they need copies, unless stored fields replace them all.
+    const hasHooks = instance.restored !== undefined || instance.snapshot !== undefined;
+    if (hasHooks || (!fields && !tryCopyFields(machine))) adoptState(machine, machine.name);
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
     // Also for a new entity, which must not differ from one that has slept.
     callRestoredHook(machine);
@@ -203,7 +224,7 @@ export class Entity implements TimerStore {
   }
 
   findShortage(uncommitted: number, cause: CommandCause): Shortage | undefined {
-    const { maxPerEntity, overdraft } = this.#core.semantics.timers;
+    const { maxPerEntity, overdraft } = this.#store.semantics.timers;
     const allowance = getAllowance(cause, overdraft, maxPerEntity);
     if (this.header.timers.length + uncommitted < allowance) return undefined;
     const message = `entity ${this.key} has reached its limit of ${maxPerEntity} pending timers; keep due times in a field, and one timer for the earliest`;
@@ -211,7 +232,7 @@ export class Entity implements TimerStore {
   }
 
   getRoom(user: string): ReturnType<TimerStore['getRoom']> {
-    const room = { limit: this.#core.semantics.timers.maxPerEntity, used: 0, held: 0 };
+    const room = { limit: this.#store.semantics.timers.maxPerEntity, used: 0, held: 0 };
     for (const timer of this.header.timers) {
       const owner = getUser(timer.principal);
       room.used += owner === undefined ? 1 : weighCall(timer);

@@ -5,13 +5,10 @@ import type { VersionedMachine } from '../../replica/machines/versioned-machine.
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/registry/seams.js';
-import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
 
 export interface EntityStoresOptions {
-  /** Shared with the other groups of the node. */
-  readonly entityMemory?: EntityMemory;
   /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
   readonly onLargeEntity?: (entity: LargeEntity) => void;
 }
@@ -38,7 +35,7 @@ export class EntityStores implements Feature {
       core: this.#core,
       ...entityOptions,
       machine,
-      memory: options.entityMemory ?? new EntityMemory(),
+      budget: rows.cache,
       ownership: features.ownership,
       rows: rows.forMachine(machine.id),
       indexer: indexes.add(machine.id),

@@ -13,6 +13,7 @@ import {
   type DeferredRow,
   encodeText,
   type MachineRows,
+  type RowSource,
   toPrefixRange,
 } from '../../../rows/index.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
@@ -66,7 +67,7 @@ export class EntityRows {
   }
 
   getUsage(user: string): Usage {
-    const value = this.#rows.get(toUserRow(user));
+    const value = this.#rows.find(toUserRow(user))?.value;
     const reader = value && new ByteReader(value);
     return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
   }
@@ -85,8 +86,8 @@ export class EntityRows {
     this.#rows.set(toRow(RECORD, key), record);
   }
 
-  defer(key: string, encode: () => Uint8Array): DeferredRow {
-    return this.#rows.defer(toRow(RECORD, key), encode);
+  defer(key: string, source: RowSource): DeferredRow {
+    return this.#rows.defer(toRow(RECORD, key), source);
   }
 
   delete(key: string): void {

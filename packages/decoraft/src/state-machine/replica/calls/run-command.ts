@@ -1,5 +1,6 @@
 import { DecoraftError, NO_BYTES, type Principal } from '../../../base/index.js';
 import type { Call, EventPosition, MachineId, Outcome, SessionId } from '../../../protocol/index.js';
+import type { CacheBudget } from '../../../rows/index.js';
 import { bindEvent } from '../../api/event.js';
 import { type LogEntry, SUSPENDED, toErrorOutcome } from '../common/entry-result.js';
 import type { Subscriptions } from '../events/subscriptions.js';
@@ -45,6 +46,7 @@ export interface CommandRunnerOptions extends TransactionGroup {
   readonly quotas: GroupLedger;
   readonly tables: TableStores;
   readonly listeners: CommandListeners;
+  readonly cache: CacheBudget;
   readonly live: LiveResults;
 }
 
@@ -248,6 +250,7 @@ export class CommandRunner {
     const { args, key, method } = invocation;
     const { id } = method.machine;
     listeners.beforeChange?.(id, key);
+    this.#options.cache.trim();
     const wake = machines.getInstances(id).prepareChange(invocation, transaction);
     const command = calls.runLogged(describeCommand(method, key, args, transaction.position), () => {
       const { machine } = transaction.begin(wake(), invocation);

@@ -57,6 +57,7 @@ export class QueryRunner {
    */
   run(received: Call, checkAccess?: CheckAccess): Uint8Array {
     const { calls, checker, codec, indexes, machines } = this.#options;
+    this.#options.rows.cache.trim();
     const call = machines.translate(received);
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const parsed = bound.parse(call.args, principal);
@@ -118,6 +119,7 @@ export class QueryRunner {
     checkAccess?: CheckAccess,
   ): WatchedResult | { outcome: Outcome } {
     const { calls, checker, codec, indexes, live, machines } = this.#options;
+    this.#options.rows.cache.trim();
     const call = machines.translate(received);
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };

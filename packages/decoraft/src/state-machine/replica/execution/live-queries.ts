@@ -9,7 +9,7 @@
  */
 import { areEqualBytes, getBytes, type RowKey, type RowRange } from '../../../base/index.js';
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
-import { Intervals, type MachineRows } from '../../../rows/index.js';
+import { getRangeThrough, Intervals, type MachineRows } from '../../../rows/index.js';
 import type { QueryCaller } from '../../api/query-context.js';
 import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
 import { hasPrivateMethods } from '../../state/private-fields.js';
@@ -34,7 +34,10 @@ let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
 let runningReads: ReadSet | undefined;
 
 /** Rows whose reads and writes live queries follow. */
-export type WatchedRows = Omit<MachineRows, 'defer'>;
+export interface WatchedRows extends Pick<MachineRows, 'find' | 'replace' | 'scan'> {
+  /** Makes a running live query depend on a row, without reading it. */
+  dependOn(key: RowKey): void;
+}
 
 /**
  * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
@@ -341,29 +344,21 @@ export class LiveResults {
 
   /** Returns the rows of a machine such that a write invalidates the results that have read its key. */
   watchRows(machine: MachineId, rows: MachineRows): WatchedRows {
+    const dependOn = (key: RowKey): void => runningReads?.readRows({ from: key, to: `${key}\0` });
     return {
-      get: (key) => {
-        runningReads?.readRows({ from: key, to: `${key}\0` });
-        return rows.get(key);
+      dependOn,
+      find: (key) => {
+        dependOn(key);
+        return rows.find(key);
       },
-      list: (range, limit, maxBytes) => {
-        const found = rows.list(range, limit, maxBytes);
+      scan: (range, limit) => {
+        const found = rows.scan(range, limit);
         // A full page does not depend on the rows that follow it.
-        const last = found[limit - 1]?.[0];
-        const end = last && (range.isReversed ? { from: last } : { to: `${last}\0` });
-        runningReads?.readRows({ ...range, ...end });
+        runningReads?.readRows(found.mayContinue ? getRangeThrough(range, found.rows.at(-1)!.key) : range);
         return found;
       },
-      set: (key, value) => {
-        rows.set(key, value);
-        this.find(machine)?.invalidateRow(key);
-      },
-      insert: (key, value) => {
-        rows.insert(key, value);
-        this.find(machine)?.invalidateRow(key);
-      },
-      delete: (key) => {
-        rows.delete(key);
+      replace: (key, before, after) => {
+        rows.replace(key, before, after);
         this.find(machine)?.invalidateRow(key);
       },
     };

@@ -7,7 +7,15 @@ import {
   type PartItem,
   type PartPage,
 } from '../../../protocol/index.js';
-import { decodeKey, decodeText, encodeText, toPrefixRange, toRowRange } from '../../../rows/index.js';
+import {
+  decodeKey,
+  decodeText,
+  encodeText,
+  getRangeAfter,
+  type RowDecoder,
+  toPrefixRange,
+  toRowRange,
+} from '../../../rows/index.js';
 import type { WatchedRows } from '../execution/live-queries.js';
 import type { Ownership } from '../registry/seams.js';
 import type { Entries, StoredEntry } from './stored-entries.js';
@@ -22,6 +30,17 @@ export const FAILED = '\xff';
 /** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
 const MAX_SKIPPED = 4_000;
 
+/** The length of the ID of an index. */
+export const ID_LENGTH = 10;
+/** The memory of a decoded item, without its texts and bytes. */
+const ITEM_BYTES = 480;
+
+/** No code of the user receives an item, so all pages can share it. */
+const ITEMS: RowDecoder<PartItem> = {
+  decode: ({ key, value }) => toItem(key, value.slice()),
+  weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
+};
+
 /** The entries of the indexes of one machine, sorted. */
 export class IndexRows {
   readonly #rows: WatchedRows;
@@ -34,7 +53,7 @@ export class IndexRows {
 
   /** Returns the number of records with an entry for an index, including empty and failed ones. */
   count(id: string): number {
-    const value = this.#rows.get(COUNT + id);
+    const value = this.#rows.find(COUNT + id)?.value;
     return value ? new ByteReader(value).u53() : 0;
   }
 
@@ -44,21 +63,22 @@ export class IndexRows {
   }
 
   listFailed(id: string, limit: number): readonly string[] {
-    return this.#listSuffixes(FAILURE + id, limit);
+    return limit > 0 ? this.#listSuffixes(FAILURE + id, limit) : [];
   }
 
   update(entity: string, before: Entries, after: Entries): void {
     for (const old of before) {
       const now = findEntry(after, old.index);
       if (!now) this.#addCount(old.index, -1);
-      if (old.key !== '' && old.key !== now?.key) this.#rows.delete(toRow(old, entity));
+      if (old.key !== '' && old.key !== now?.key)
+        this.#rows.replace(toRow(old, entity), old.value, undefined);
     }
     for (const now of after) {
       const old = findEntry(before, now.index);
       if (!old) this.#addCount(now.index, 1);
       if (now.key === '') continue;
-      if (now.key !== old?.key) this.#rows.insert(toRow(now, entity), now.value);
-      else if (!areEqualBytes(now.value, old.value)) this.#rows.set(toRow(now, entity), now.value);
+      const oldValue = now.key === old?.key ? old.value : undefined;
+      if (!areEqualBytes(now.value, oldValue)) this.#rows.replace(toRow(now, entity), oldValue, now.value);
     }
   }
 
@@ -82,37 +102,43 @@ export class IndexRows {
     let bytes = 0;
     while (this.#ownership.holdsAnyKey) {
       const wanted = range.limit + 1 - items.length + skipped;
-      const rows = this.#rows.list(rest, wanted);
-      for (const [row, value] of rows) {
-        const position = row.slice(base.length);
-        const [key, keyEnd] = decodeKey(position, 0);
-        const entity = decodeText(position.slice(keyEnd));
-        if (this.#ownership.holds(entity)) items.push([position, entity, key, value]);
+      const { mayContinue, rows } = this.#rows.scan(rest, wanted);
+      for (const row of rows) {
+        const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
+        const [position, entity, , value] = item;
+        if (this.#ownership.holds(entity)) items.push(item);
         else skipped += 1;
         bytes += position.length + value.length;
         if (items.length > range.limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
           return { items, end: position };
       }
-      if (rows.length < wanted) break;
-      const [last] = rows.at(-1)!;
-      rest = rest.isReversed ? { ...rest, to: last } : { ...rest, from: `${last}\0` };
+      if (!mayContinue) break;
+      rest = getRangeAfter(rest, rows.at(-1)!.key);
     }
     return { items, end: null };
   }
 
   #addCount(id: string, change: number): void {
-    const count = this.count(id) + change;
-    if (count === 0) this.#rows.delete(COUNT + id);
-    else this.#rows.set(COUNT + id, new ByteWriter(8).u53(count).finish());
+    const count = this.count(id);
+    this.#rows.replace(COUNT + id, encodeCount(count), encodeCount(count + change));
   }
 
   #listSuffixes(prefix: RowKey, limit: number): readonly string[] {
-    return this.#rows.list(toPrefixRange(prefix), limit).map(([row]) => decodeText(row.slice(prefix.length)));
+    const { rows } = this.#rows.scan(toPrefixRange(prefix), limit);
+    return rows.map(({ key }) => decodeText(key.slice(prefix.length)));
   }
 }
 
 export const findEntry = (entries: Entries, id: string): StoredEntry | undefined =>
   entries.find(({ index }) => index === id);
+
+const encodeCount = (count: number) => (count === 0 ? undefined : new ByteWriter(8).u53(count).finish());
+
+function toItem(row: RowKey, value: Uint8Array): PartItem {
+  const position = row.slice(ENTRY.length + ID_LENGTH);
+  const [key, keyEnd] = decodeKey(position, 0);
+  return [position, decodeText(position.slice(keyEnd)), key, value];
+}
 
 function toRow({ index, key }: StoredEntry, entity: string): RowKey {
   return (key === FAILED ? FAILURE + index : ENTRY + index + key) + encodeText(entity);

@@ -16,7 +16,7 @@ import {
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import type { Entries } from './stored-entries.js';
-import { FAILED, findEntry, IndexRows } from './index-rows.js';
+import { FAILED, findEntry, ID_LENGTH, IndexRows } from './index-rows.js';
 import { readEntry } from './read-entry.js';
 
 interface Index {
@@ -174,6 +174,6 @@ function listIndexes({ code }: Pick<OperationTable, 'code'>): readonly Index[] {
     .filter(([part]) => part.startsWith(INDEX_PART))
     .map(([part, hash]) => ({
       name: part.slice(INDEX_PART.length),
-      id: hash128(new TextEncoder().encode(`${part} ${hash}`)).slice(0, 10),
+      id: hash128(new TextEncoder().encode(`${part} ${hash}`)).slice(0, ID_LENGTH),
     }));
 }

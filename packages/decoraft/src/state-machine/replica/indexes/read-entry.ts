@@ -3,7 +3,7 @@ import { encodeKey } from '../../../rows/index.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import { getMachineMember } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import { copyGraph } from '../../state/object-graph.js';
+import { copyGraph, getKind, isReference } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { StoredEntry } from './stored-entries.js';
 import { reportBug } from '../../state/bugs.js';
@@ -36,10 +36,17 @@ function encodeEntry(entry: ReturnType<IndexMethod>, { codec, semantics }: Repli
   const { maxValueBytes } = semantics.indexes;
   if (entry === undefined) return { key: '', value: NO_BYTES };
   const key = encodeKey(entry.key, 'its key is invalid', 'index');
-  const value = codec.encode(copyGraph(entry.value));
+  const value = codec.encode(withoutProxies(entry.value));
   // A copy, because the codec's buffer is much larger.
   if (value.length <= maxValueBytes) return { key, value: new Uint8Array(value) };
   throw new RangeError(
     `its value takes ${value.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
   );
+}
+
+/** The codec cannot read the proxy of a Map or Set. Most values are flat objects, which need no copy. */
+function withoutProxies(value: unknown): unknown {
+  const isFlat =
+    !isReference(value) || (getKind(value) === 'plain' && !Object.values(value).some(isReference));
+  return isFlat ? value : copyGraph(value);
 }

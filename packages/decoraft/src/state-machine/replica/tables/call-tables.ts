@@ -47,7 +47,8 @@ export class CallTables implements OpenTables {
 
   get writes(): unknown {
     const writesByTable: Record<string, unknown[]> = {};
-    for (const { entries, key, table, value } of this.#writes) {
+    for (const { row, table } of this.#writes) {
+      const { entries, key, value } = row;
       const writes = writesByTable[table] ?? [];
       writes.push({ key: key && decodeKey(key, 0)[0], value: value && decodeState(value), entries });
       writesByTable[table] = writes;
@@ -73,8 +74,8 @@ export class CallTables implements OpenTables {
   commit(): void {
     const { instance } = this.#machine;
     if (this.#writes.length === 0 && !initialRows.has(instance)) return;
-    for (const { key, table } of this.#writes)
-      if (key) this.#listener?.(this.#machine, table, decodeKey(key, 0)[0]);
+    for (const { row, table } of this.#writes)
+      if (row.key) this.#listener?.(this.#machine, table, decodeKey(row.key, 0)[0]);
     this.#getDraft().save();
     initialRows.delete(instance);
   }
@@ -92,7 +93,7 @@ export class CallTables implements OpenTables {
     const draft = new Draft(this.#store, this.#machine);
     for (const [name, rows] of initialRows.get(this.#machine.instance) ?? []) {
       // A live query finds these rows in the draft, where its reads are not tracked. Storing them writes the directory.
-      this.#store.watched.get(draft.owner);
+      this.#store.watched.dependOn(draft.owner);
       const table = new TableRows(draft, name);
       for (const row of rows) table.put(row);
     }

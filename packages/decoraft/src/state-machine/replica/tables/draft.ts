@@ -1,19 +1,21 @@
-import { areEqualBytes, type RowKey } from '../../../base/index.js';
+import type { RowKey } from '../../../base/index.js';
 import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
+import type { MachineRow, RowDecoder } from '../../../rows/index.js';
 import { getTable } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { listConversions, type MigrationStep } from '../machines/row-migration.js';
-import {
-  decodeDirectory,
-  type Directory,
-  encodeDirectory,
-  type TableHead,
-  toOwner,
-  toTablePrefix,
-} from './layout.js';
+import { decodeDirectory, type Directory, type TableHead, toOwner, toTablePrefix } from './layout.js';
 import { Overlay } from './overlay.js';
 import { getConstruction } from './summary.js';
 import type { TableStore } from './table-store.js';
+
+/** The memory of a decoded directory, and of each head in it. */
+const PART_BYTES = 320;
+
+const DIRECTORIES: RowDecoder<Directory> = {
+  decode: ({ value }) => decodeDirectory(value),
+  weigh: ({ heads }) => PART_BYTES * (1 + heads.size),
+};
 
 /**
  * A working copy of the tables of one instance: its directory, and an overlay on its rows. Nothing is stored until
@@ -28,8 +30,9 @@ export class Draft {
   /** The key of the directory, with which all other rows of the instance begin. */
   readonly owner: RowKey;
   readonly rows: Overlay;
-  /** The directory as it is stored, so that an unchanged one is not written again. */
-  readonly #storedDirectory: Uint8Array | undefined;
+  readonly #storedRow: MachineRow | undefined;
+  /** Other calls may share it, so it must not change. */
+  readonly #storedDirectory: Directory | undefined;
   readonly #directory: Directory;
 
   constructor(store: TableStore, machine: RegisteredMachine) {
@@ -37,9 +40,11 @@ export class Draft {
     this.machine = machine;
     this.owner = toOwner(machine.key);
     this.rows = new Overlay(store.watched);
-    this.#storedDirectory = store.rows.get(this.owner);
+    const row = store.rows.find(this.owner);
+    this.#storedRow = row;
+    this.#storedDirectory = row && (row.findDecoded?.(DIRECTORIES) ?? DIRECTORIES.decode(row));
     this.#directory = this.#storedDirectory
-      ? decodeDirectory(this.#storedDirectory)
+      ? copyDirectory(this.#storedDirectory)
       : { version: machine.version, nextGeneration: 0, hasGarbage: false, heads: new Map() };
     this.#adaptToCode();
   }
@@ -81,7 +86,7 @@ export class Draft {
     if (head.size > 0) this.#directory.hasGarbage = true;
     // The live queries of the table must run again, although none of its rows is written. Each of them has read
     // the bare prefix of the table for this purpose (see `OpenTable`), so deleting that absent row notifies them.
-    this.rows.set(toTablePrefix(this.owner, head), undefined);
+    this.rows.replace(toTablePrefix(this.owner, head), undefined, undefined);
   }
 
   /** Returns the name of an index with the hash of its function. A changed function thus counts as a new index. */
@@ -97,10 +102,8 @@ export class Draft {
   }
 
   save(): void {
-    const directory = encodeDirectory(this.#directory);
     this.store.writeChanges(this.rows.changes);
-    const isUnchanged = directory !== undefined && areEqualBytes(directory, this.#storedDirectory);
-    if (!isUnchanged) this.store.write(this.owner, directory);
+    this.store.writeDirectory(this.owner, this.#storedRow?.value, this.#storedDirectory, this.#directory);
   }
 
   /**
@@ -150,4 +153,10 @@ export class Draft {
     const names = Object.keys(getTable(this.machine.instance, table).indexes);
     return names.toSorted().map((index) => this.identifyIndex(table, index));
   }
+}
+
+function copyDirectory({ hasGarbage, heads, nextGeneration, version }: Directory): Directory {
+  const copies = new Map<string, TableHead>();
+  for (const [table, head] of heads) copies.set(table, { ...head });
+  return { version, nextGeneration, hasGarbage, heads: copies };
 }

@@ -22,7 +22,6 @@ import {
   bytesToKey,
   ByteWriter,
   DecoraftError,
-  keyToBytes,
   type RowKey,
   type RowRange,
 } from '../../../base/index.js';
@@ -46,6 +45,7 @@ export const ENTRIES = '\x02';
 
 /** In an owner, the key of the entity follows `OWNERS` and the four bytes of its slot. */
 const ENTITY_KEY_START = 5;
+const GENERATION_BYTES = 8;
 
 /** Lists the tables of one instance. An empty table has no head, and so needs no space. */
 export interface Directory {
@@ -124,6 +124,11 @@ export function toTablePrefix(owner: RowKey, { generation }: TableHead): RowKey 
   return owner + encodeUint32(generation / 2 ** 32) + encodeUint32(generation);
 }
 
+/** Returns the place of the user's key within the key of a {@link StoredRow}. */
+export function findKeyStart(rowKey: RowKey): number {
+  return readOwner(rowKey).length + GENERATION_BYTES + VALUES.length;
+}
+
 /** Returns the range with the tables of all entities in some slots. */
 export function toSlotRows({ from, to }: SlotRange): RowRange {
   return { from: toSlotStart(from), to: toSlotStart(to) };
@@ -192,7 +197,7 @@ function readTexts(reader: ByteReader): readonly string[] {
 
 export function encodeStoredRow({ entries, value, version, weight }: StoredRow): Uint8Array {
   const writer = new ByteWriter(weight).u32(version).u32(weight).u32(entries.length);
-  for (const entry of entries) writer.bytes(keyToBytes(entry));
+  for (const entry of entries) writer.u32(entry.length).latin1(entry);
   return writer.raw(value).finish();
 }
 

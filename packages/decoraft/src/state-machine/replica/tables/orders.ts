@@ -1,18 +1,10 @@
 /** The two orders in which the rows of a table can be read: by their own keys, and by their keys in an index. */
 import { DecoraftError, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
-import { decodeKey, encodeKey, type KeySpace, mayBeShortened } from '../../../rows/index.js';
+import { decodeKey, encodeKey, type KeySpace, type MachineRow, mayBeShortened } from '../../../rows/index.js';
 import { callPure } from '../../state/table-fields.js';
-import { decodeStoredRow, ENTRIES, VALUES } from './layout.js';
+import { ENTRIES, VALUES } from './layout.js';
+import { readContent, type RowContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
-
-/** A row that a scan has found. */
-export interface FoundRow<Item> {
-  /** The place of the row in its order: its encoded key, which in an index follows the encoded index key. */
-  readonly position: RowKey;
-  readonly valueBytes: number;
-  /** Decodes the row. This is a separate call, so that a reader can check its limits first. */
-  decode(): Item;
-}
 
 /**
  * The rows of a table in one order. Each order of a table has another `base`.
@@ -21,31 +13,41 @@ export interface FoundRow<Item> {
  * @typeParam After The type of the option `after` of `range`.
  */
 export interface RowOrder<Item, After> extends KeySpace {
+  readonly rows: TableRows;
+  /** Returns the place of a row in this order: its encoded key, which in an index follows the encoded index key. */
   toPosition(after: After): RowKey;
-  /** Yields the first `limit` rows of a range. */
-  scan(range: RowRange, limit: number): Iterable<FoundRow<Item>>;
+  /** Returns the first `limit` rows of a range; for an index, its entries. */
+  scan(range: RowRange, limit: number): Iterable<MachineRow>;
+  getContent(found: MachineRow): RowContent;
+  /** May run a migration. This is a separate call, so that a reader can check its limits first. */
+  decode(content: RowContent, found: MachineRow): Item;
 }
 
 export class KeyOrder implements RowOrder<DecodedRow, OrderedKey> {
   readonly kind = 'table';
   readonly base = VALUES;
   readonly place: string;
-  readonly #rows: TableRows;
+  readonly rows: TableRows;
 
   constructor(rows: TableRows) {
     this.place = rows.place;
-    this.#rows = rows;
+    this.rows = rows;
   }
 
   toPosition(key: OrderedKey): RowKey {
     return encodeKey(key, this.place);
   }
 
-  *scan(range: RowRange, limit: number): Iterable<FoundRow<DecodedRow>> {
-    for (const [position, bytes] of this.#rows.scan(this.base, range, limit)) {
-      const row = decodeStoredRow(bytes);
-      yield { position, valueBytes: row.value.length, decode: () => this.#rows.decode(position, row) };
-    }
+  scan(range: RowRange, limit: number): Iterable<MachineRow> {
+    return this.rows.scan(range, limit);
+  }
+
+  getContent(row: MachineRow): RowContent {
+    return readContent(row);
+  }
+
+  decode(content: RowContent): DecodedRow {
+    return { key: content.readKey(), value: this.rows.readValue(content) };
   }
 }
 
@@ -59,7 +61,7 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
   readonly kind = 'index';
   readonly base: RowKey;
   readonly place: string;
-  readonly #rows: TableRows;
+  readonly rows: TableRows;
   readonly #getIndexKey: (value: unknown, key: OrderedKey) => OrderedKey | undefined;
   readonly #assertBuilt: (place: string) => void;
 
@@ -78,7 +80,7 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
       );
     this.base = ENTRIES + encodeKey(name, place);
     this.place = place;
-    this.#rows = rows;
+    this.rows = rows;
     this.#getIndexKey = getIndexKey;
     this.#assertBuilt = assertBuilt;
   }
@@ -87,21 +89,27 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
     return encodeKey(indexKey, this.place, 'index') + encodeKey(key, this.place);
   }
 
-  *scan(range: RowRange, limit: number): Iterable<FoundRow<IndexedRow>> {
+  scan(range: RowRange, limit: number): Iterable<MachineRow> {
     this.#assertBuilt(this.place);
-    for (const [position] of this.#rows.scan(this.base, range, limit)) {
-      const [storedIndexKey, keyStart] = decodeKey(position, 0);
-      const encodedKey = position.slice(keyStart);
-      const row = this.#rows.find(encodedKey);
-      if (!row) throw new DecoraftError('Internal', `${this.place} has an entry without a row`);
-      const decode = (): IndexedRow => {
-        const { key, value } = this.#rows.decode(encodedKey, row);
-        if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
-        // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
-        const indexKey = callPure(this.#rows.field.realm, this.place, () => this.#getIndexKey(value, key));
-        return { indexKey: indexKey ?? storedIndexKey, key, value };
-      };
-      yield { position, valueBytes: row.value.length, decode };
-    }
+    return this.rows.scan(range, limit);
+  }
+
+  getContent(entry: MachineRow): RowContent {
+    const position = this.rows.getPosition(entry, this.base);
+    const [, keyStart] = decodeKey(position, 0);
+    const row = this.rows.find(position.slice(keyStart));
+    if (!row) throw new DecoraftError('Internal', `${this.place} has an entry without a row`);
+    return readContent(row);
+  }
+
+  decode(content: RowContent, entry: MachineRow): IndexedRow {
+    const position = this.rows.getPosition(entry, this.base);
+    const [storedIndexKey] = decodeKey(position, 0);
+    const key = content.readKey();
+    const value = this.rows.readValue(content);
+    if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
+    // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
+    const indexKey = callPure(this.rows.field.realm, this.place, () => this.#getIndexKey(value, key));
+    return { indexKey: indexKey ?? storedIndexKey, key, value };
   }
 }

@@ -1,47 +1,76 @@
-import type { Row, RowKey, RowRange } from '../../../base/index.js';
-import { createSortedMap, type MachineRows, scanMap } from '../../../rows/index.js';
+import type { RowKey, RowRange } from '../../../base/index.js';
+import {
+  createSortedMap,
+  getRangeAfter,
+  type MachineRow,
+  type MachineRows,
+  scanMap,
+  type SortedMap,
+} from '../../../rows/index.js';
 
-/** A scan reads at most this many stored rows at once, because each may take a megabyte of memory. */
-const MAX_ROWS_PER_READ = 64;
+/** A scan without a limit of its own reads this many stored rows at once. */
+const ROWS_PER_READ = 64;
 
-type StoredRows = Pick<MachineRows, 'get' | 'list'>;
+type StoredRows = Pick<MachineRows, 'find' | 'scan'>;
+
+/** The stored and the new value of a row. `undefined` stands for no row. */
+export interface RowChange {
+  readonly before: Uint8Array | undefined;
+  after: Uint8Array | undefined;
+}
 
 /** Shows the stored rows together with changes that are not stored yet. Never writes to the stored rows. */
 export class Overlay {
-  /** The new value of each changed row; `undefined` for a deleted one. */
-  readonly changes = new Map<RowKey, Uint8Array | undefined>();
+  readonly changes = new Map<RowKey, RowChange>();
   readonly #stored: StoredRows;
-  /** The changes that are not deletions, sorted for scans. */
-  readonly #written = createSortedMap<Uint8Array>();
+  /** The changes that are not deletions, sorted. Created by the first scan after a change. */
+  #written: SortedMap<Uint8Array> | undefined;
   /**
    * For each range that was scanned, as JSON: the same range without the changed rows at its start. A command may
    * read and delete the first row in a loop. Each scan would otherwise skip all earlier deletions again, which takes
    * quadratic time.
    */
-  readonly #trimmedRanges = new Map<string, RowRange>();
+  #trimmedRanges: Map<string, RowRange> | undefined;
 
   constructor(stored: StoredRows) {
     this.#stored = stored;
   }
 
-  get(key: RowKey): Uint8Array | undefined {
-    return this.changes.has(key) ? this.changes.get(key) : this.#stored.get(key);
+  find(key: RowKey): MachineRow | undefined {
+    const change = this.changes.size > 0 ? this.changes.get(key) : undefined;
+    if (!change) return this.#stored.find(key);
+    return change.after && { key, value: change.after };
   }
 
-  /** @param value `undefined` deletes the row. */
-  set(key: RowKey, value: Uint8Array | undefined): void {
-    this.changes.set(key, value);
-    if (value) this.#written.set(key, value);
-    else this.#written.delete(key);
+  /** Like `MachineRows.replace`. */
+  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+    const change = this.changes.get(key);
+    if (change) change.after = after;
+    else this.changes.set(key, { before, after });
+    if (after) this.#written?.set(key, after);
+    else this.#written?.delete(key);
   }
 
-  /**
-   * Yields the first `limit` rows of a range, by merging the written rows with the unchanged ones. Do not call
-   * {@link set} until the iteration has ended.
-   */
-  *scan(range: RowRange, limit: number): Iterable<Row> {
-    const writtenRows = scanMap(this.#written, range);
-    const unchangedRows = this.#scanUnchanged(range, Math.min(limit, MAX_ROWS_PER_READ));
+  /** Returns the first `limit` rows of a range. Do not call {@link replace} until the iteration has ended. */
+  scan(range: RowRange, limit: number): Iterable<MachineRow> {
+    return this.changes.size === 0 ? this.#scanStored(range, limit) : this.#merge(range, limit);
+  }
+
+  *#scanStored(range: RowRange, limit: number, rowsPerRead = limit): Iterable<MachineRow> {
+    let rest = range;
+    for (let left = limit; left > 0;) {
+      const wanted = Math.min(left, rowsPerRead);
+      const { mayContinue, rows } = this.#stored.scan(rest, wanted === Infinity ? ROWS_PER_READ : wanted);
+      for (const row of rows) yield row;
+      if (!mayContinue) return;
+      left -= rows.length;
+      rest = getRangeAfter(range, rows.at(-1)!.key);
+    }
+  }
+
+  *#merge(range: RowRange, limit: number): Iterable<MachineRow> {
+    const writtenRows = this.#scanWritten(range);
+    const unchangedRows = this.#scanUnchanged(range, limit);
     let written = takeNext(writtenRows);
     let unchanged = takeNext(unchangedRows);
     for (let count = 1; ; count++) {
@@ -55,40 +84,42 @@ export class Overlay {
     }
   }
 
+  *#scanWritten(range: RowRange): Generator<MachineRow, void> {
+    if (!this.#written) {
+      this.#written = createSortedMap();
+      for (const [key, { after }] of this.changes) if (after) this.#written.set(key, after);
+    }
+    for (const [key, value] of scanMap(this.#written, range)) yield { key, value };
+  }
+
   /** Yields the stored rows of a range that this overlay has neither replaced nor deleted. */
-  *#scanUnchanged(range: RowRange, rowsPerRead: number): Generator<Row, void> {
+  *#scanUnchanged(range: RowRange, rowsPerRead: number): Generator<MachineRow, void> {
     const rangeId = JSON.stringify(range);
-    let remaining = this.#trimmedRanges.get(rangeId) ?? range;
     let hasYielded = false;
-    for (;;) {
-      const rows = this.#stored.list(remaining, rowsPerRead);
-      for (const row of rows) {
-        const [key] = row;
-        remaining = range.isReversed ? { ...range, to: key } : { ...range, from: `${key}\0` };
-        if (!this.changes.has(key)) {
-          hasYielded = true;
-          yield row;
-        } else if (!hasYielded) {
-          this.#trimmedRanges.set(rangeId, remaining);
-        }
+    this.#trimmedRanges ??= new Map();
+    for (const row of this.#scanStored(this.#trimmedRanges.get(rangeId) ?? range, Infinity, rowsPerRead)) {
+      if (!this.changes.has(row.key)) {
+        hasYielded = true;
+        yield row;
+      } else if (!hasYielded) {
+        this.#trimmedRanges.set(rangeId, getRangeAfter(range, row.key));
       }
-      if (rows.length < rowsPerRead) return;
     }
   }
 }
 
-function takeNext(rows: Iterator<Row, void>): Row | undefined {
+function takeNext(rows: Iterator<MachineRow, void>): MachineRow | undefined {
   const next = rows.next();
   return next.done ? undefined : next.value;
 }
 
 /** Returns the row that comes first in the direction of the range. The two rows have different keys. */
 function pickEarlier(
-  one: Row | undefined,
-  other: Row | undefined,
+  one: MachineRow | undefined,
+  other: MachineRow | undefined,
   { isReversed }: RowRange,
-): Row | undefined {
+): MachineRow | undefined {
   if (!one || !other) return one ?? other;
-  const isOneEarlier = isReversed ? one[0] > other[0] : one[0] < other[0];
+  const isOneEarlier = isReversed ? one.key > other.key : one.key < other.key;
   return isOneEarlier ? one : other;
 }

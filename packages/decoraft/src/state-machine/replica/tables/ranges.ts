@@ -37,12 +37,13 @@ export function readRange<Item, After>(
   const items: Item[] = [];
   let bytes = 0;
   for (const found of order.scan(selected, range.limit)) {
-    bytes += found.valueBytes;
+    const content = order.getContent(found);
+    bytes += content.valueBytes;
     if (bytes > maxBytes) {
       const problem = `the rows of a range take more than ${maxBytes} bytes`;
       throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
     }
-    items.push(found.decode());
+    items.push(order.decode(content, found));
   }
   return items;
 }
@@ -63,9 +64,10 @@ export function readPage<Item, After>(
   for (const found of order.scan(selected, range.limit + 1)) {
     const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
     if (isFull) return { items, next: formatCursor(orderId, lastPosition) };
-    items.push(found.decode());
-    bytes += found.position.length + found.valueBytes;
-    lastPosition = found.position;
+    const content = order.getContent(found);
+    items.push(order.decode(content, found));
+    lastPosition = order.rows.getPosition(found, order.base);
+    bytes += lastPosition.length + content.valueBytes;
   }
   return { items };
 }

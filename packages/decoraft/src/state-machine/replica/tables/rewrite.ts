@@ -5,13 +5,14 @@
  * and adds the entries of new indexes. The *sweep* visits the directories of all instances of a machine, and does the
  * rewrites that they need. Both stop when their budget is used, and keep their progress in replicated state.
  */
-import { type OrderedKey, rethrowFault, type Row, type RowKey } from '../../../base/index.js';
-import { decodeKey, toPrefixRange } from '../../../rows/index.js';
+import { type OrderedKey, rethrowFault, type RowKey } from '../../../base/index.js';
+import { decodeKey, type MachineRow, toPrefixRange } from '../../../rows/index.js';
 import { encodeRow } from '../../state/table-fields.js';
 import { CallFailed, type UserCalls } from '../execution/user-calls.js';
 import type { PausableWork } from '../common/pausable.js';
 import { Draft } from './draft.js';
 import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
+import { readContent } from './row-content.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
@@ -86,12 +87,13 @@ export function rewriteRows(
   const { draft, head } = table;
   if (head?.rewriteAfter === undefined) return 0;
   const { rows, used, stoppedAt } = takeRows(table, head.rewriteAfter, budget);
-  for (const [key, bytes] of rows) {
-    const before = decodeStoredRow(bytes);
+  for (const before of rows) {
+    const key = table.getPosition(before, VALUES);
+    const { weight } = decodeStoredRow(before.value);
     try {
       if (failure) throw failure;
-      const row = encodeRow(table.field, key, table.decode(key, before).value, table.place);
-      table.replace(key, before, { ...row, version: draft.machine.version, weight: before.weight });
+      const row = encodeRow(table.field, key, table.readValue(readContent(before)), table.place);
+      table.replace(key, before, { ...row, version: draft.machine.version, weight });
     } catch (thrown) {
       rethrowFault();
       if (!onFailure) throw thrown;
@@ -110,7 +112,7 @@ export function rewriteRows(
 }
 
 interface TakenRows {
-  readonly rows: readonly Row[];
+  readonly rows: readonly MachineRow[];
   /** The part of the budget that the rows cost. */
   readonly used: number;
   /** The key of the row that has used up the budget; `undefined` if the table has ended before. */
@@ -119,13 +121,12 @@ interface TakenRows {
 
 /** Collects the rows that follow a key. They are read first, because no row may be written during a scan. */
 function takeRows(table: TableRows, after: RowKey, budget: number): TakenRows {
-  const rows: Row[] = [];
+  const rows: MachineRow[] = [];
   let used = 0;
-  for (const row of table.scan(VALUES, { from: `${VALUES}${after}\0`, to: ENTRIES }, Infinity)) {
-    const [key, bytes] = row;
+  for (const row of table.scan({ from: `${VALUES}${after}\0`, to: ENTRIES }, Infinity)) {
     rows.push(row);
-    used += getRewriteCost(bytes, table.draft.store);
-    if (used >= budget) return { rows, used, stoppedAt: key };
+    used += getRewriteCost(row.value, table.draft.store);
+    if (used >= budget) return { rows, used, stoppedAt: table.getPosition(row, VALUES) };
   }
   return { rows, used, stoppedAt: undefined };
 }

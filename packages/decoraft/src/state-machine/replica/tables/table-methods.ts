@@ -13,12 +13,14 @@ import type { Writer } from '../execution/open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
 import { rewriteRows } from './rewrite.js';
+import { readContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** One call of `set`, `delete` or `clear`. A `delete` has only the key of its row, and a `clear` has no key. */
-export interface Write extends Partial<EncodedRow> {
+export interface Write {
   readonly table: string;
+  readonly row: Partial<EncodedRow>;
 }
 
 /** The running command, as its tables see it. */
@@ -59,9 +61,8 @@ export class OpenTable implements AnyTable {
   }
 
   get(key: OrderedKey): unknown {
-    const encodedKey = this.#encodeKey(key);
-    const row = this.#rows.find(encodedKey);
-    return row && this.#rows.decode(encodedKey, row).value;
+    const row = this.#rows.find(this.#encodeKey(key));
+    return row && this.#rows.readValue(readContent(row));
   }
 
   has(key: OrderedKey): boolean {
@@ -116,7 +117,7 @@ export class OpenTable implements AnyTable {
     const { name, place } = this.#rows;
     if (!this.#command)
       throw new DecoraftError('InvalidArgument', `only a command may change the table ${place}; use a @cmd`);
-    this.#command.admitWrite({ table: name, ...row }, bytes);
+    this.#command.admitWrite({ table: name, row }, bytes);
   }
 
   /**
@@ -139,6 +140,6 @@ export class OpenTable implements AnyTable {
 
   /** If a live query is running, makes it run again when the row with this key is written. */
   #dependOn(key: RowKey): void {
-    if (!this.#command) this.#rows.draft.store.watched.get(key);
+    if (!this.#command) this.#rows.draft.store.watched.dependOn(key);
   }
 }

@@ -1,7 +1,6 @@
-import { NO_BYTES, type OrderedKey, type Row, type RowKey, type RowRange } from '../../../base/index.js';
-import { decodeKey } from '../../../rows/index.js';
+import { NO_BYTES, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
+import type { MachineRow } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
-import { decodeState } from '../../state/decoder.js';
 import { type EncodedRow, getTable } from '../../state/table-fields.js';
 import { listConversions } from '../machines/row-migration.js';
 import type { Draft } from './draft.js';
@@ -14,6 +13,7 @@ import {
   toTablePrefix,
   VALUES,
 } from './layout.js';
+import type { RowContent } from './row-content.js';
 
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */
 const OVERHEAD_BYTES = 32;
@@ -36,6 +36,8 @@ export class TableRows {
   readonly field: TableField;
   /** Names the table in errors. */
   readonly place: string;
+  /** The head that was last used, with its {@link toTablePrefix}. */
+  #known: { readonly head: TableHead; readonly prefix: RowKey } | undefined;
 
   constructor(draft: Draft, name: string) {
     this.draft = draft;
@@ -49,65 +51,73 @@ export class TableRows {
     return this.draft.heads.get(this.name);
   }
 
-  find(key: RowKey): StoredRow | undefined {
+  find(key: RowKey): MachineRow | undefined {
     const { draft, head } = this;
-    const bytes = head && draft.rows.get(toTablePrefix(draft.owner, head) + VALUES + key);
-    return bytes && decodeStoredRow(bytes);
+    return head && draft.rows.find(this.#getPrefix(head) + VALUES + key);
+  }
+
+  /** Returns the first rows or index entries in a range, which is relative to the prefix of this table. */
+  scan({ from, isReversed, to }: RowRange, limit: number): Iterable<MachineRow> {
+    const { draft, head } = this;
+    if (!head) return [];
+    const prefix = this.#getPrefix(head);
+    return draft.rows.scan({ from: prefix + from, to: prefix + to, isReversed }, limit);
+  }
+
+  /** Returns the key of a row or entry without the prefix of this table, and without `base`, such as `VALUES`. */
+  getPosition({ key }: MachineRow, base: RowKey): RowKey {
+    return key.slice(this.#getPrefix(this.head!).length + base.length);
   }
 
   /**
-   * Yields the first rows or index entries in a range.
-   *
-   * @param base The bytes that all keys in the range begin with, such as `VALUES`. The yielded keys lack them.
-   * @param range Relative to the prefix of this table.
-   */
-  *scan(base: RowKey, range: RowRange, limit: number): Iterable<Row> {
-    const { draft, head } = this;
-    if (!head) return;
-    const prefix = toTablePrefix(draft.owner, head);
-    const absoluteRange = { ...range, from: prefix + range.from, to: prefix + range.to };
-    for (const [key, value] of draft.rows.scan(absoluteRange, limit))
-      yield [key.slice(prefix.length + base.length), value];
-  }
-
-  /**
-   * Decodes a row, and migrates its value if an earlier version of the machine has written it.
+   * Returns the value of a row, migrated if an earlier version of the machine has written it.
    *
    * @throws DecoraftError `Internal` if the user's migration fails.
    */
-  decode(encodedKey: RowKey, row: StoredRow): DecodedRow {
-    const [key] = decodeKey(encodedKey, 0);
-    const version = Math.max(row.version, this.head?.version ?? 0);
-    const conversions = listConversions(this.draft.getMigrationsSince(version), this.name);
-    let value = decodeState(row.value);
-    for (const convert of conversions) value = convert(value, key);
-    return { key, value };
+  readValue(content: RowContent): unknown {
+    const { draft } = this;
+    let value = content.readValue();
+    if (content.version >= draft.machine.version) return value;
+    const key = content.readKey();
+    const version = Math.max(content.version, this.head?.version ?? 0);
+    for (const convert of listConversions(draft.getMigrationsSince(version), this.name))
+      value = convert(value, key);
+    return value;
   }
 
   /** Inserts or replaces a row. */
   put(row: EncodedRow): void {
-    const stored = { ...row, version: this.draft.machine.version, weight: this.weigh(row) };
-    this.replace(row.key, this.find(row.key), stored);
+    const { entries, key, value } = row;
+    this.replace(key, this.find(key), {
+      entries,
+      value,
+      version: this.draft.machine.version,
+      weight: this.weigh(row),
+    });
   }
 
   /**
    * Changes a row together with its index entries and the head.
    *
-   * @param before The result of {@link find} for this key.
+   * @param current The result of {@link find} for this key.
    * @param after `undefined` deletes the row.
    */
-  replace(key: RowKey, before: StoredRow | undefined, after: StoredRow | undefined): void {
+  replace(key: RowKey, current: MachineRow | undefined, after: StoredRow | undefined): void {
     const { draft } = this;
     const head = this.head ?? draft.addHead(this.name);
-    const prefix = toTablePrefix(draft.owner, head);
-    draft.rows.set(prefix + VALUES + key, after && encodeStoredRow(after));
+    const prefix = this.#getPrefix(head);
+    const bytes = current?.value;
+    const before = bytes && decodeStoredRow(bytes);
+    draft.rows.replace(prefix + VALUES + key, bytes, after && encodeStoredRow(after));
 
     const oldEntries = before?.entries ?? [];
     const newEntries = after?.entries ?? [];
     for (const entry of oldEntries)
-      if (!newEntries.includes(entry)) draft.rows.set(prefix + ENTRIES + entry + key, undefined);
+      if (!newEntries.includes(entry))
+        draft.rows.replace(prefix + ENTRIES + entry + key, NO_BYTES, undefined);
     for (const entry of newEntries)
-      if (!oldEntries.includes(entry)) draft.rows.set(prefix + ENTRIES + entry + key, NO_BYTES);
+      if (!oldEntries.includes(entry))
+        draft.rows.replace(prefix + ENTRIES + entry + key, undefined, NO_BYTES);
 
     head.size += (after ? 1 : 0) - (before ? 1 : 0);
     head.bytes += (after?.weight ?? 0) - (before?.weight ?? 0);
@@ -121,5 +131,10 @@ export class TableRows {
     // Each index entry is stored twice: as a key of its own, and in the list within the row.
     for (const entry of entries) bytes += keyBytes + 2 * entry.length;
     return bytes;
+  }
+
+  #getPrefix(head: TableHead): RowKey {
+    if (this.#known?.head !== head) this.#known = { head, prefix: toTablePrefix(this.draft.owner, head) };
+    return this.#known.prefix;
   }
 }

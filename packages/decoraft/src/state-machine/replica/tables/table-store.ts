@@ -1,4 +1,11 @@
-import { assertInvariant, NO_BYTES, type Row, type RowKey, type RowRange } from '../../../base/index.js';
+import {
+  areEqualBytes,
+  assertInvariant,
+  NO_BYTES,
+  type Row,
+  type RowKey,
+  type RowRange,
+} from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
@@ -14,6 +21,7 @@ import {
   readOwner,
   toTablePrefix,
 } from './layout.js';
+import type { RowChange } from './overlay.js';
 import { createSummary } from './summary.js';
 import type { Semantics } from '../../semantics/versions.js';
 
@@ -21,7 +29,7 @@ import type { Semantics } from '../../semantics/versions.js';
 export class TableStore {
   readonly id: MachineId;
   /** Reads rows without making a running live query depend on them. */
-  readonly rows: Pick<MachineRows, 'get' | 'list'>;
+  readonly rows: Pick<MachineRows, 'find' | 'get' | 'list'>;
   /** Reads the same rows. A running live query runs again when a row that it has read here is written. */
   readonly watched: WatchedRows;
   summary = createSummary();
@@ -56,24 +64,37 @@ export class TableStore {
   }
 
   /**
-   * Sets a row that begins with an owner, or deletes it if `value` is `undefined`. Every such change must use this
-   * method, also one that a split makes: it keeps the summary and the garbage marks in line with the directories.
+   * Sets a row that begins with an owner, or deletes it if `value` is `undefined`. Keeps
+   * the summary and the garbage marks in line with the directories.
    */
   write(key: RowKey, value: Uint8Array | undefined): void {
+    const before = this.rows.get(key);
     const isDirectory = key === readOwner(key);
-    if (isDirectory) this.#noteDirectoryChange(key, value);
-    if (value) this.watched.set(key, value);
-    else this.watched.delete(key);
-    this.#core.features.ownership.noteRowChange(this.id, key);
+    if (isDirectory)
+      this.#noteDirectoryChange(key, before && decodeDirectory(before), value && decodeDirectory(value));
+    this.#replace(key, before, value);
   }
 
-  /** Like {@link write}, for the rows that a call has changed. */
-  writeChanges(changes: Iterable<readonly [RowKey, Uint8Array | undefined]>): void {
+  /** Like {@link write}, for a directory that a call has read as `stored`, and has decoded as `before`. */
+  writeDirectory(
+    owner: RowKey,
+    stored: Uint8Array | undefined,
+    before: Directory | undefined,
+    after: Directory,
+  ): void {
+    const value = encodeDirectory(after);
+    if (value && areEqualBytes(value, stored)) return;
+    this.#noteDirectoryChange(owner, before, after);
+    this.#replace(owner, stored, value);
+  }
+
+  /** Like {@link write}, for the other rows that a call has changed. */
+  writeChanges(changes: ReadonlyMap<RowKey, RowChange>): void {
     const rowDigest = new Digest();
     // A sum, because the order of the writes has no effect, and may follow a derived field.
     let sum = 0;
-    for (const [key, value] of changes) {
-      this.write(key, value);
+    for (const [key, { after: value, before }] of changes) {
+      this.#replace(key, before, value);
       rowDigest.value = value ? 1 : 0;
       rowDigest.addText(key).addBytes(value ?? NO_BYTES);
       sum = (sum + rowDigest.value) | 0;
@@ -133,15 +154,17 @@ export class TableStore {
     return decodeDirectory(bytes);
   }
 
-  /** Updates the summary and the garbage mark of an owner. Must be called before its directory is replaced. */
-  #noteDirectoryChange(owner: RowKey, newBytes: Uint8Array | undefined): void {
-    const oldBytes = this.rows.get(owner);
-    const before = oldBytes && decodeDirectory(oldBytes);
-    const after = newBytes && decodeDirectory(newBytes);
-    if (before) this.#addToSummary(before, -1);
+  #replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+    this.watched.replace(key, before, after);
+    this.#core.features.ownership.noteRowChange(this.id, key);
+  }
+
+  /** Updates the summary and the garbage mark of an owner. */
+  #noteDirectoryChange(owner: RowKey, before: Directory | undefined, after: Directory | undefined): void {
     if (after) this.#addToSummary(after, 1);
-    if (after?.hasGarbage && !before?.hasGarbage) this.watched.set(GARBAGE + owner, NO_BYTES);
-    if (before?.hasGarbage && !after?.hasGarbage) this.watched.delete(GARBAGE + owner);
+    if (before) this.#addToSummary(before, -1);
+    if (after?.hasGarbage && !before?.hasGarbage) this.watched.replace(GARBAGE + owner, undefined, NO_BYTES);
+    if (before?.hasGarbage && !after?.hasGarbage) this.watched.replace(GARBAGE + owner, NO_BYTES, undefined);
   }
 
   /** Adds a directory to the counts of the summary, or with -1 subtracts it. */

@@ -23,6 +23,7 @@
  * 1. `layout.ts`: the keys and values of directories, rows and entries.
  * 2. `overlay.ts` and `draft.ts`: the unsaved changes of one instance.
  * 3. `table-rows.ts`: one table in a draft. It keeps the entries and the head in line with the rows.
+ *    `row-content.ts` decodes a row, or copies it from the cache.
  * 4. `table-methods.ts`: the methods that the user calls. `orders.ts` and `ranges.ts` implement `range` and `page`.
  * 5. `call-tables.ts`: connects the fields of an instance with a draft, for one call. `open-tables.ts` is its interface.
  * 6. `table-store.ts`: stores the rows of one machine, and deletes garbage. `summary.ts` counts its tables.

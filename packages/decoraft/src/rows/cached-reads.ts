@@ -1,0 +1,61 @@
+/** Reads that use and fill the cache. Their results do not depend on what the cache holds. */
+import type { RowKey, RowRange } from '../base/index.js';
+import { getRangeThrough, MACHINE_PREFIX_BYTES, toPrefixRange } from './keys.js';
+import { CachedRow } from './row-cache.js';
+import type { RowStore } from './row-store.js';
+
+/** A scan returns about this much at once, because each row may take a megabyte. */
+const MAX_SCAN_BYTES = 2 ** 20;
+
+export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
+  const { cache } = store;
+  const page = cache.find(key);
+  if (page) {
+    page.uses += 1;
+    return page.get(key);
+  }
+  const value = store.getUncached(key);
+  const row = value && new CachedRow(key, value);
+  if (row) cache.offer({ from: key, to: `${key}\0` }, [row]);
+  else if (cache.budget.hasRoom(0)) cache.offer(findGap(store, key), []);
+  return row;
+}
+
+/** Returns the range without rows that begins at a key. The key is probably the first of many that are appended. */
+function findGap(store: RowStore, from: RowKey): RowRange {
+  const { to } = toPrefixRange(from.slice(0, MACHINE_PREFIX_BYTES + 1));
+  const [next] = store.list({ from, to, isKeysOnly: true }, 1);
+  return { from, to: next?.[0] ?? to };
+}
+
+/** Returns the first rows of a range, and whether the limit or their size has ended the scan before the range did. */
+export function scanRows(store: RowStore, range: RowRange, limit: number) {
+  const { isReversed } = range;
+  const rows: CachedRow[] = [];
+  let bytes = 0;
+  for (let rest = range; rest.from < rest.to;) {
+    const page = store.cache.findFirst(rest);
+    const wanted = limit - rows.length;
+    if (page) page.uses += 1;
+    for (const row of page
+      ? page.list(rest, wanted)
+      : readRows(store, rest, wanted, MAX_SCAN_BYTES - bytes)) {
+      rows.push(row);
+      bytes += row.weight;
+      if (rows.length >= limit || bytes >= MAX_SCAN_BYTES) return { rows, mayContinue: true };
+    }
+    if (!page) break;
+    rest = { from: isReversed ? rest.from : page.to, to: isReversed ? page.from : rest.to, isReversed };
+  }
+  return { rows, mayContinue: false };
+}
+
+/** Reads like `RowStore.list`, and offers the rows to the cache. */
+function readRows(store: RowStore, range: RowRange, limit: number, maxBytes: number): readonly CachedRow[] {
+  const rows = store.list(range, limit, maxBytes).map(([key, value]) => new CachedRow(key, value));
+  const bytes = rows.reduce((sum, row) => sum + row.weight, 0);
+  const isWholeRange = rows.length < limit && bytes < maxBytes;
+  const covered = isWholeRange ? range : getRangeThrough(range, rows.at(-1)!.fullKey);
+  store.cache.offer(covered, range.isReversed ? rows.toReversed() : rows);
+  return rows;
+}

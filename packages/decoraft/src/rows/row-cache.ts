@@ -1,0 +1,237 @@
+/**
+ * # The cache of rows
+ *
+ * The cache consists of *pages*. A page has all rows of one range of keys, so it also shows which keys have no row, and
+ * can serve a scan. After a scan from `b` has found two rows, and a read of `x` has found one, there are two pages:
+ *
+ * ```text
+ * from b through f: c = 1, f = 2        only x: x = 7
+ * ```
+ *
+ * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
+ * also goes to the write buffer, so any page can be dropped at any time.
+ */
+import { bytesToKey, ByteWriter, type RowKey, type RowRange } from '../base/index.js';
+import { type CacheBudget, CacheItem } from './cache-budget.js';
+import { MACHINE_PREFIX_BYTES } from './keys.js';
+import { weigh } from './layer.js';
+import { createSortedMap } from './memory-database.js';
+
+/** The memory of a row and of a page, without keys and values. */
+const ROW_BYTES = 128;
+const PAGE_BYTES = 320;
+/** A larger page is divided, so that a hot row keeps few others in memory. */
+const MAX_PAGE_BYTES = 32 * 2 ** 10;
+/** Values up to this size are kept as strings. A typed array would add about 200 bytes, and work for each collection. */
+const MAX_STRING_BYTES = 1_024;
+
+/** Builds the form in which one kind of row is fastest to use. */
+export interface RowDecoder<Decoded extends object> {
+  /** The result must only depend on the row, and must not share its bytes. */
+  decode(row: MachineRow): Decoded;
+  /** Estimates the memory of a result, in bytes. */
+  weigh(decoded: Decoded): number;
+}
+
+/** One version of a row. It never changes. */
+export interface MachineRow {
+  readonly key: RowKey;
+  readonly value: Uint8Array;
+  /**
+   * Returns the decoded form, which all readers share, and so must not change. Each row must always receive the same
+   * decoder. Returns `undefined` outside of the cache, and for the first use: most such rows are not read again.
+   */
+  findDecoded?<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined;
+}
+
+export class CachedRow implements MachineRow {
+  /** Includes the prefix of the machine. */
+  readonly fullKey: RowKey;
+  /** Its share of the limit of a scan. Kept here, so that a scan of cached rows reads neither keys nor values. */
+  readonly weight: number;
+  /** The estimated memory. */
+  bytes: number;
+  #value: Uint8Array | string;
+  #page: Page | undefined;
+  #decoded: object | 'unused' | 'used-once' = 'unused';
+
+  constructor(fullKey: RowKey, value: Uint8Array) {
+    this.fullKey = fullKey;
+    this.bytes = ROW_BYTES + fullKey.length + value.length;
+    this.weight = weigh(fullKey, value);
+    this.#value = value;
+  }
+
+  get key(): RowKey {
+    return this.fullKey.slice(MACHINE_PREFIX_BYTES);
+  }
+
+  get value(): Uint8Array {
+    const value = this.#value;
+    return typeof value === 'string' ? new ByteWriter(value.length).latin1(value).finish() : value;
+  }
+
+  findDecoded<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined {
+    if (typeof this.#decoded === 'object') return this.#decoded as Decoded;
+    const page = this.#page;
+    if (this.#decoded === 'unused' || !page?.budget.hasRoom(this.bytes)) {
+      this.#decoded = 'used-once';
+      return undefined;
+    }
+    const decoded = decoder.decode(this);
+    const bytes = decoder.weigh(decoded);
+    page.budget.resize(page, page.bytes + bytes);
+    this.bytes += bytes;
+    this.#decoded = decoded;
+    return decoded;
+  }
+
+  moveTo(page: Page): void {
+    const value = this.#value;
+    // A copy, because a view would keep a larger buffer.
+    if (!this.#page && typeof value !== 'string')
+      this.#value = value.length <= MAX_STRING_BYTES ? bytesToKey(value) : value.slice();
+    this.#page = page;
+  }
+}
+
+/** All rows from `from` up to, not including, `to`. */
+export class Page extends CacheItem {
+  readonly from: RowKey;
+  readonly to: RowKey;
+  /** Sorted by key. */
+  readonly rows: CachedRow[];
+  readonly #cache: RowCache;
+
+  constructor(cache: RowCache, { from, to }: RowRange, rows: CachedRow[]) {
+    super();
+    this.#cache = cache;
+    this.from = from;
+    this.to = to;
+    this.rows = rows;
+    this.bytes = PAGE_BYTES + from.length + to.length + weighRows(rows);
+    for (const row of rows) row.moveTo(this);
+  }
+
+  get budget(): CacheBudget {
+    return this.#cache.budget;
+  }
+
+  get(key: RowKey): CachedRow | undefined {
+    const row = this.rows[countBefore(this.rows, key)];
+    return row?.fullKey === key ? row : undefined;
+  }
+
+  /** Returns the first of its rows within a range, in the direction of that range. */
+  list({ from, isReversed, to }: RowRange, limit: number): readonly CachedRow[] {
+    const start = from <= this.from ? 0 : countBefore(this.rows, from);
+    const end = to >= this.to ? this.rows.length : countBefore(this.rows, to);
+    if (isReversed) return this.rows.slice(Math.max(start, end - limit), end).toReversed();
+    return this.rows.slice(start, Math.min(end, start + limit));
+  }
+
+  set(key: RowKey, value: Uint8Array | undefined): void {
+    const { rows } = this;
+    const at = countBefore(rows, key);
+    const old = rows[at]?.fullKey === key ? rows[at] : undefined;
+    const row = value && new CachedRow(old?.fullKey ?? key, value);
+    row?.moveTo(this);
+    if (row && old) rows[at] = row;
+    else if (row) rows.splice(at, 0, row);
+    else if (old) rows.splice(at, 1);
+    this.budget.resize(this, this.bytes + (row?.bytes ?? 0) - (old?.bytes ?? 0));
+  }
+
+  evict(): boolean {
+    this.#cache.drop(this);
+    return true;
+  }
+}
+
+export class RowCache {
+  readonly budget: CacheBudget;
+  /** By their `from`. Pages do not overlap. */
+  readonly #pages = createSortedMap<Page>();
+
+  constructor(budget: CacheBudget) {
+    this.budget = budget;
+  }
+
+  /** Returns the page whose range has a key. */
+  find(key: RowKey): Page | undefined {
+    const page = this.#pages.getPairOrNextLower(key)?.[1];
+    return page && key < page.to ? page : undefined;
+  }
+
+  /** Returns the page in which a scan begins. */
+  findFirst({ from, isReversed, to }: RowRange): Page | undefined {
+    if (!isReversed) return this.find(from);
+    const page = this.#pages.nextLowerPair(to)?.[1];
+    return page && to <= page.to ? page : undefined;
+  }
+
+  /** Keeps the result of a read, if there is room. @param rows All rows of the range, in ascending order. */
+  offer(range: RowRange, rows: readonly CachedRow[]): void {
+    this.budget.addLater(PAGE_BYTES + weighRows(rows), () => this.#fill(range, rows));
+  }
+
+  /** Must be called for each write. @param value `undefined` for a deletion. */
+  update(key: RowKey, value: Uint8Array | undefined): void {
+    this.budget.finishAdditions();
+    const page = this.find(key);
+    if (!page) return;
+    if (!this.budget.hasRoom(value?.length ?? 0)) return this.drop(page);
+    const { length } = page.rows;
+    page.set(key, value);
+    if (page.bytes <= MAX_PAGE_BYTES || page.rows.length <= length) return;
+    this.drop(page);
+    this.#addPages(page, page.rows);
+  }
+
+  drop(page: Page): void {
+    this.#pages.delete(page.from);
+    this.budget.delete(page);
+  }
+
+  clear(): void {
+    this.budget.finishAdditions();
+    for (const page of this.#pages.valuesArray()) this.budget.delete(page);
+    this.#pages.clear();
+  }
+
+  /** The pages at both ends of the range stay. Those within it are replaced, so that small pages merge. */
+  #fill(range: RowRange, rows: readonly CachedRow[]): void {
+    const from = this.find(range.from)?.to ?? range.from;
+    const to = this.find(range.to)?.from ?? range.to;
+    if (from >= to) return;
+    for (const [, page] of this.#pages.getRange(from, to, false)) this.drop(page);
+    this.#addPages({ from, to }, rows.slice(countBefore(rows, from), countBefore(rows, to)));
+  }
+
+  #addPages({ from, to }: RowRange, rows: CachedRow[]): void {
+    if (rows.length > 1 && weighRows(rows) > 0.75 * MAX_PAGE_BYTES) {
+      const half = rows.length >> 1;
+      const middle = rows[half]!.fullKey;
+      this.#addPages({ from, to: middle }, rows.slice(0, half));
+      this.#addPages({ from: middle, to }, rows.slice(half));
+      return;
+    }
+    const page = new Page(this, { from, to }, rows);
+    this.#pages.set(from, page);
+    this.budget.add(page);
+  }
+}
+
+const weighRows = (rows: readonly CachedRow[]): number => rows.reduce((sum, { bytes }) => sum + bytes, 0);
+
+/** Returns the number of rows whose keys are below `key`. */
+function countBefore(rows: readonly CachedRow[], key: RowKey): number {
+  let low = 0;
+  let high = rows.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (rows[middle]!.fullKey < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
