@@ -49,18 +49,18 @@ const describeObject = (object: object) => [
 
 it.each(Object.keys(VALUES))('no read notices that a row with %s has become hot', (name) => {
   const shelf = testMachine(new Shelf());
-  shelf.client.put(name);
-  shelf.client.read();
+  shelf.put(name);
+  shelf.read();
   // Only the very first read has decoded the stored bytes.
   const [decoded] = seen;
   const first = seen;
-  shelf.client.read();
+  shelf.read();
   expect(seen[0]).toStrictEqual(decoded);
   expect(listObjects([seen[0]]).map(describeObject)).toEqual(listObjects([decoded]).map(describeObject));
   expect(seen).toStrictEqual(first);
   expect(listObjects(seen).filter((object) => listObjects(first).includes(object))).toEqual([]);
 
-  shelf.client.put('a flat object');
-  shelf.client.read();
+  shelf.put('a flat object');
+  shelf.read();
   expect(seen[0]).toStrictEqual(VALUES['a flat object']);
 });

@@ -9,7 +9,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'a transient condition fails a message or timer for good',
     focus: 'busy',
     file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: "return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: position.nextPayer };",
+    find: "return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: obstacles.nextPayer };",
     replace: "return { kind: 'failed', error, thrown };",
   },
   {
@@ -38,9 +38,9 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'room: a need only covers the first request that does not fit',
     test: 'test/messages/room.test.ts',
-    file: `${MACHINE}/replica/calls/transient-errors.ts`,
-    find: 'if (!position.shortage?.isTooLarge)',
-    replace: 'if (!position.shortage)',
+    file: 'packages/decoraft/src/state-machine/replica/execution/obstacles.ts',
+    find: 'if (!this.shortage?.isTooLarge)',
+    replace: 'if (!this.shortage)',
   },
   {
     name: 'room: a letter waits for itself',
@@ -52,8 +52,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: single machines are not charged',
     test: 'test/security/ledger.test.ts',
-    file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: 'meter?.commit();',
+    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
+    find: 'this.#meter?.commit(command);',
     replace: '',
   },
   {

@@ -105,9 +105,9 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'all events of a command have the same position',
     point: 'C41',
     focus: 'common',
-    file: 'packages/decoraft/src/state-machine/replica/calls/run-command.ts',
-    find: 'isCounted ? ordinals.next++',
-    replace: 'isCounted ? 0 * ordinals.next++',
+    file: 'packages/decoraft/src/state-machine/replica/execution/running-command.ts',
+    find: 'this.position.ordinals.next + this.eventCount +',
+    replace: '',
   },
   {
     name: 'subscribers are not notified of new events',

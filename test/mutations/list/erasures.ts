@@ -45,7 +45,7 @@ export const ERASURES: readonly Mutation[] = [
   {
     name: 'attribution: the first round of a shared clock waits for its user',
     test: TIMERS,
-    file: `${SOURCES}/state-machine/replica/timer-scheduler.ts`,
+    file: 'packages/decoraft/src/state-machine/replica/execution/requests.ts',
     find: 'shortage ? undefined : payer.id',
     replace: 'undefined',
   },

@@ -40,9 +40,9 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: a refused command keeps its index entries',
     test: 'test/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/state-machine/features/entities/entity-instances.ts',
-    find: 'header.entries = before;',
-    replace: 'void before;',
+    file: 'packages/decoraft/src/state-machine/features/entities/entity-change.ts',
+    find: 'this.#charge?.verify(',
+    replace: 'entity.header.entries = this.#entries; this.#charge?.verify(',
   },
   {
     name: 'indexes: an entity that a new index cannot cover refuses all commands',

@@ -132,9 +132,9 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a command does not test the own snapshot',
-    file: 'packages/decoraft/src/state-machine/replica/calls/run-command.ts',
-    find: 'this.#options.ownSnapshots.verify(machine);',
-    replace: '',
+    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
+    find: 'ownSnapshots.verify(machine);',
+    replace: 'void ownSnapshots;',
     test: 'test/releases/own-snapshot.slow.test.ts',
     title: 'refuses a command',
   },

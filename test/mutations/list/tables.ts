@@ -6,9 +6,9 @@ const FOLDER = 'packages/decoraft/src/state-machine/replica/tables';
 export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
-    file: `${FOLDER}/call-tables.ts`,
-    find: 'this.#draft = undefined;',
-    replace: '',
+    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
+    find: 'const tables = group.tables.open(',
+    replace: 'const tables = this.#command?.tables ?? group.tables.open(',
     test: 'test/tables/tables.test.ts',
   },
   {
@@ -28,7 +28,7 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a live query misses the clearing of its table',
     file: `${FOLDER}/draft.ts`,
-    find: 'this.rows.set(toTablePrefix(this.owner, head), undefined);',
+    find: 'this.rows.replace(toTablePrefix(this.owner, head), undefined, undefined);',
     replace: 'void toTablePrefix;',
     test: 'test/tables/tables.test.ts',
   },
@@ -42,15 +42,15 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a row migrates twice',
     file: `${FOLDER}/table-rows.ts`,
-    find: 'Math.max(row.version, this.head?.version ?? 0)',
-    replace: 'this.head?.version ?? 0',
+    find: 'const version = Math.max(content.version, this.head?.version ?? 0);',
+    replace: 'const version = this.head?.version ?? 0;',
     test: 'test/tables/upgrades.test.ts',
   },
   {
     name: 'tables: a range shows rows that its command has deleted',
     file: `${FOLDER}/overlay.ts`,
-    find: 'if (!this.changes.has(key)) {',
-    replace: 'if (key) {',
+    find: 'if (!this.changes.has(row.key)) {',
+    replace: 'if (row.key) {',
     test: 'test/tables/sqlite.slow.test.ts',
   },
   {
@@ -90,9 +90,9 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: rows count towards no quota',
-    file: `${FEATURES}/entities/entity-instances.ts`,
-    find: 'metered?.verify(changed?.bytes);',
-    replace: 'metered?.verify(changed && 0);',
+    file: 'packages/decoraft/src/state-machine/features/entities/entity-change.ts',
+    find: 'this.#entries, tables?.bytes',
+    replace: 'this.#entries, tables && 0',
     test: 'test/tables/tables.test.ts',
   },
   {
@@ -143,5 +143,47 @@ export const TABLES: readonly Mutation[] = [
     find: 'this.tables.removeSome(0) || ',
     replace: '',
     test: 'test/tables/split.test.ts',
+  },
+  {
+    name: 'cache: a write leaves the old row in its page',
+    file: 'packages/decoraft/src/rows/row-store.ts',
+    find: 'this.cache.update(key, value);',
+    replace: '',
+    test: 'packages/decoraft/test/rows/row-cache.test.ts',
+  },
+  {
+    name: 'cache: a read from before a write is cached after it',
+    file: 'packages/decoraft/src/rows/row-cache.ts',
+    find: 'this.budget.finishAdditions();\n    const page',
+    replace: 'const page',
+    test: 'packages/decoraft/test/rows/row-cache.test.ts',
+  },
+  {
+    name: 'cache: a full scan claims the rest of its range',
+    file: 'packages/decoraft/src/rows/cached-reads.ts',
+    find: 'rows.length < limit &&',
+    replace: 'rows.length <= limit &&',
+    test: 'packages/decoraft/test/rows/row-cache.test.ts',
+  },
+  {
+    name: 'cache: a long scan evicts the hot rows',
+    file: 'packages/decoraft/src/rows/cached-reads.ts',
+    find: 'if (page) page.uses += 1;',
+    replace: '',
+    test: 'packages/decoraft/test/rows/row-cache.test.ts',
+  },
+  {
+    name: 'cache: readers share a date',
+    file: 'packages/decoraft/src/state-machine/state/template.ts',
+    find: 'new Date(template.getTime())',
+    replace: 'template',
+    test: 'test/tables/cache.test.ts',
+  },
+  {
+    name: 'cache: a copy separates a shared object',
+    file: 'packages/decoraft/src/state-machine/state/template.ts',
+    find: 'seen.has(value) ||',
+    replace: '',
+    test: 'test/tables/cache.test.ts',
   },
 ];

@@ -14,7 +14,7 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'verification: the digest lacks the stored values',
-    file: `${SOURCES}/state-machine/replica/calls/transaction.ts`,
+    file: 'packages/decoraft/src/state-machine/replica/calls/protect-fields.ts',
     find: 'log.addWritesTo(digest)',
     replace: 'return',
     test: 'test/verification/digest.test.ts',

@@ -9,6 +9,8 @@ export class EntityCache {
   readonly #entities = new Map<string, Entity>();
   /** Continues through later changes. A new iterator would have to skip all deleted entries again. */
   #hand = this.#entities.values();
+  /** The key that the hand has just passed. */
+  #lastKey: string | undefined;
   #bytes = 0;
 
   constructor(budget: CacheBudget, maxBytes: number) {
@@ -36,7 +38,8 @@ export class EntityCache {
     this.#count(entity, 0);
     this.#budget.delete(entity);
     // An iterator that never advances retains all earlier hash tables of its Map, with their entities.
-    this.#advance();
+    if (entity.key !== this.#lastKey) this.#advance();
+    this.#lastKey = undefined;
   }
 
   clear(): void {
@@ -53,6 +56,7 @@ export class EntityCache {
     this.#budget.pinned = used;
     while (this.#bytes > this.#maxBytes && this.size > (used ? 1 : 0)) {
       const entity = this.#advance()!;
+      this.#lastKey = entity.key;
       if (entity.uses > 0) entity.uses = 0;
       else if (entity !== used && !entity.evict()) break;
     }

@@ -77,9 +77,9 @@ export class TableRows {
   readValue(content: RowContent): unknown {
     const { draft } = this;
     let value = content.readValue();
-    if (content.version >= draft.machine.version) return value;
-    const key = content.readKey();
     const version = Math.max(content.version, this.head?.version ?? 0);
+    if (version >= draft.machine.version) return value;
+    const key = content.readKey();
     for (const convert of listConversions(draft.getMigrationsSince(version), this.name))
       value = convert(value, key);
     return value;

@@ -68,7 +68,10 @@ export class TableStore {
    * the summary and the garbage marks in line with the directories.
    */
   write(key: RowKey, value: Uint8Array | undefined): void {
-    const before = this.rows.get(key);
+    this.#change(key, this.rows.get(key), value);
+  }
+
+  #change(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): void {
     const isDirectory = key === readOwner(key);
     if (isDirectory)
       this.#noteDirectoryChange(key, before && decodeDirectory(before), value && decodeDirectory(value));
@@ -111,7 +114,7 @@ export class TableStore {
   deleteFirst(range: RowRange, limit: number): readonly Row[] {
     // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
     const rows = this.rows.list(range, limit, 4 * this.rules.bytesPerRound);
-    for (const [key] of rows) this.write(key, undefined);
+    for (const [key, value] of rows) this.#change(key, value, undefined);
     return rows;
   }
 
