@@ -39,7 +39,7 @@ it('the groups of a node share one limit, and an idle one makes room', () => {
   const memory = new CacheBudget(450_000);
   const logs = [fill(memory), fill(memory)];
   for (const log of logs) for (const key of KEYS) log.call('add', key, 'bytes');
-  expect(logs.map(({ status }) => status.awake)).toEqual([2, 3]);
+  expect(logs.map(({ status }) => status.awake)).toEqual([0, 5]);
   expect(KEYS.map((key) => logs[0]!.query('count', key))).toEqual(KEYS.map(() => 1));
   for (const { replica } of logs) replica.close();
   expect(memory.bytes).toBe(0);

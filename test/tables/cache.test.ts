@@ -43,7 +43,7 @@ function listObjects(root: object): object[] {
 
 const describeObject = (object: object) => [
   Object.isFrozen(object),
-  Object.getPrototypeOf(object),
+  Object.getPrototypeOf(object)?.constructor,
   Object.keys(object),
 ];
 

@@ -4,8 +4,9 @@
  * All awake entities and cached rows of a node share one budget. The eviction follows S3-FIFO (Yang et al., SOSP 2023),
  * without its third queue:
  *
- * - A new item joins the *recent* queue. When it reaches the front, it leaves the cache, unless it has been used again.
- * - A used item moves to the *frequent* queue. It stays there for as long as it is used once in each round.
+ * - A new item joins the *recent* queue.
+ * - The item at the front of a queue leaves the cache, unless it has been used since it joined. Then it joins again.
+ * - After several uses, it joins the *frequent* queue instead.
  *
  * The frequent queue only loses items while it has more than half of the budget. A long scan uses each item once, so
  * it mostly replaces its own items.
@@ -71,6 +72,7 @@ export class CacheBudget {
   readonly maxBytes: number;
   /** The item that the latest call has used. It neither counts nor leaves, even if it is larger than the budget. */
   pinned: CacheItem | undefined;
+  evictionCount = 0;
   readonly #recent = new Queue();
   readonly #frequent = new Queue();
   readonly #additions: (() => void)[] = [];
@@ -129,12 +131,15 @@ export class CacheBudget {
       const recent = this.#recent.findFirst(this.pinned);
       const frequent = this.#frequent.findFirst(this.pinned);
       const item = (this.#frequent.bytes > this.maxBytes / 2 ? (frequent ?? recent) : (recent ?? frequent))!;
-      const isUsed = item.uses >= (item === recent ? USES_OF_FREQUENT_ITEM : 1);
-      if (!isUsed && item.evict()) continue;
-      item.queue!.remove(item);
-      this.#frequent.push(item);
+      const { queue, uses } = item;
+      if (uses === 0 && item.evict()) {
+        this.evictionCount += 1;
+        continue;
+      }
+      queue!.remove(item);
+      (uses >= USES_OF_FREQUENT_ITEM ? this.#frequent : queue!).push(item);
       // The disk has failed, so further evictions would probably fail too.
-      if (!isUsed) return;
+      if (uses === 0) return;
     }
   }
 }

@@ -22,7 +22,6 @@ import {
   GroupService,
   GroupState,
   type HostPorts,
-  type HostSettings,
   listMembers,
   LocalEventObservers,
   MemberDirectory,
@@ -47,7 +46,7 @@ import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
 import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
-import { CacheBudget, type NondeterministicCommand, Replica, shareStack } from '../../state-machine/index.js';
+import { type NondeterministicCommand, Replica, shareStack } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
 import { HistoryExpiry } from '../history/history-expiry.js';
@@ -56,6 +55,7 @@ import { ServiceCallDuty } from '../workflows/service-call-duty.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
+import { openCache } from './server-cache.js';
 import { processHeap, processMemory } from './process-heap.js';
 import { createErasureMethod } from '../erasure/erasure-service.js';
 import type { RaftEvents } from './raft-events.js';
@@ -67,9 +67,6 @@ const LARGE_ENTITY =
 const LARGE_MACHINE =
   'a machine has more than 32 MB in the heap, which every snapshot and restart must process; keep data that grows in a table()';
 
-/** Garbage makes the heap up to three times as large as its contents, and the log needs memory too. */
-const CACHE_FRACTION = 1 / 24;
-const cacheByServer = new WeakMap<object, CacheBudget>();
 const readsByServer = new WeakMap<object, ReadScheduler>();
 const volumeByServer = new WeakMap<object, Volume>();
 
@@ -246,15 +243,6 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   };
 }
 
-function createCache({ cacheBytes, maxHeapFraction }: HostSettings): CacheBudget {
-  const limitBytes = Math.min(processHeap.limitBytes, processMemory.limitBytes);
-  if (limitBytes === Infinity) return new CacheBudget(cacheBytes);
-  // A full cache alone must not make the node full.
-  return new CacheBudget(
-    Math.min(cacheBytes ?? CACHE_FRACTION * limitBytes, (maxHeapFraction / 2) * limitBytes),
-  );
-}
-
 function createState(
   { events, server, settings }: GroupOptions,
   { logger }: HostPorts,
@@ -262,14 +250,12 @@ function createState(
   serviceCalls: ServiceCallDuty,
 ): LocalState {
   const history = new CommandHistory();
-  const cache = cacheByServer.get(server) ?? createCache(resolveSettings(settings));
-  cacheByServer.set(server, cache);
   const isDevelopment = process.env['NODE_ENV'] !== 'production';
   const replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => state.group.getExternalHashes(),
-      cache,
+      cache: openCache(server, resolveSettings(settings)),
       project: localProject,
       beforeChange: serviceCalls.noteChange,
       onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),
