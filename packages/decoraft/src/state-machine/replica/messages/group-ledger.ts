@@ -12,6 +12,7 @@
  * user waits for a turn: an entry that `host/duties/user-limits.ts` appends when the user's time is paid for.
  */
 import {
+  assertInvariant,
   ByteReader,
   ByteWriter,
   type Claim,
@@ -376,7 +377,8 @@ export class GroupLedger {
       case 'timers':
         return { held: this.getUsed(user, holding), used: 0, limit: Infinity };
       case 'entityTimers':
-        return store!.getRoom(user);
+        assertInvariant(store !== undefined, 'a claim of entityTimers names its entity');
+        return store.getRoom(user);
       case 'machineTimers': {
         // Due timers count too: they leave their machine, but not the heap.
         const { held, limit, used } = timers.getRoom(user);
