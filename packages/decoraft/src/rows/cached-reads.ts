@@ -1,6 +1,6 @@
 /** Reads that use and fill the cache. Their results do not depend on what the cache holds. */
 import type { RowKey, RowRange } from '../base/index.js';
-import { getRangeThrough, MACHINE_PREFIX_BYTES, toPrefixRange } from './keys.js';
+import { getRangeThrough } from './keys.js';
 import { CachedRow } from './row-cache.js';
 import type { RowStore } from './row-store.js';
 
@@ -16,16 +16,9 @@ export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
   }
   const value = store.getUncached(key);
   const row = value && new CachedRow(key, value);
+  // A missing key is not cached: most are about to be inserted, and the engine's filters find them missing quickly.
   if (row) cache.offer({ from: key, to: `${key}\0` }, [row]);
-  else if (cache.budget.hasRoom(0)) cache.offer(findGap(store, key), []);
   return row;
-}
-
-/** Returns the range without rows that begins at a key. The key is probably the first of many that are appended. */
-function findGap(store: RowStore, from: RowKey): RowRange {
-  const { to } = toPrefixRange(from.slice(0, MACHINE_PREFIX_BYTES + 1));
-  const [next] = store.list({ from, to, isKeysOnly: true }, 1);
-  return { from, to: next?.[0] ?? to };
 }
 
 /** Returns the first rows of a range, and whether the limit or their size has ended the scan before the range did. */

@@ -81,11 +81,11 @@ it.each([0, 5_000, 100_000, Infinity])('rows agree with a Map through a cache of
   expect(cache.bytes).toBe(0);
 });
 
-it('reads each key, range and gap from the database only once', async () => {
+it('reads each key and range from the database only once', async () => {
   const { countReads, rows } = await openFilled(Infinity, 2_000);
-  const read = () => [rows.find(toKey(1_500)), rows.scan(EVERYTHING, 1_000), rows.find(toKey(2_000))];
-  expect([countReads(read), countReads(read)]).toEqual([4, 0]);
-  expect(countReads(() => [rows.find(toKey(500)), rows.find(toKey(2_001))])).toBe(0);
+  const read = () => [rows.find(toKey(1_500)), rows.scan(EVERYTHING, 1_000)];
+  expect([countReads(read), countReads(read)]).toEqual([2, 0]);
+  expect(countReads(() => [rows.find(toKey(500)), rows.find(`${toKey(500)} is missing`)])).toBe(0);
 });
 
 it('replaces a row without reading it, even without a cache', async () => {
@@ -105,7 +105,8 @@ it('keeps hot rows during a scan of twenty times its size', async () => {
 
 it('stays near its budget within one call, however much that reads and writes', async () => {
   const { cache, rows } = await openFilled(100_000, 5_000);
-  for (let at = 9_999; at >= 0; at--) rows.find(toKey(at));
+  rows.scan({ ...EVERYTHING, isReversed: true }, 1);
+  for (let at = 4_999; at >= 0; at--) rows.find(toKey(at));
   for (let at = 10_000; at < 15_000; at++) rows.set(toKey(at), new Uint8Array(100));
   expect(cache.bytes).toBeLessThan(115_000);
 });

@@ -48,7 +48,7 @@ export function createFixedSources(timeMs: number): Sources {
 
 /** For a query, which only one node runs. */
 export function createQuerySources(timeMs: number): Sources {
-  return { ...PROCESS_SOURCES, now: () => timeMs };
+  return { now: () => timeMs, random: PROCESS_SOURCES.random, fillSecret: PROCESS_SOURCES.fillSecret };
 }
 
 interface SeededCall {
