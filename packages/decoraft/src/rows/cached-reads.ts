@@ -7,6 +7,7 @@ import type { RowStore } from './row-store.js';
 /** A scan returns about this much at once, because each row may take a megabyte. */
 const MAX_SCAN_BYTES = 2 ** 20;
 
+/** Implements `MachineRows.find`. */
 export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
   const { cache } = store;
   const page = cache.find(key);
@@ -21,7 +22,7 @@ export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
   return row;
 }
 
-/** Returns the first rows of a range, and whether the limit or their size has ended the scan before the range did. */
+/** Implements `MachineRows.scan`. */
 export function scanRows(store: RowStore, range: RowRange, limit: number) {
   const { isReversed } = range;
   const rows: CachedRow[] = [];
@@ -35,12 +36,12 @@ export function scanRows(store: RowStore, range: RowRange, limit: number) {
       : readRows(store, rest, wanted, MAX_SCAN_BYTES - bytes)) {
       rows.push(row);
       bytes += row.weight;
-      if (rows.length >= limit || bytes >= MAX_SCAN_BYTES) return { rows, mayContinue: true };
+      if (rows.length >= limit || bytes >= MAX_SCAN_BYTES) return { rows, stoppedAt: row };
     }
     if (!page) break;
     rest = { from: isReversed ? rest.from : page.to, to: isReversed ? page.from : rest.to, isReversed };
   }
-  return { rows, mayContinue: false };
+  return { rows, stoppedAt: undefined };
 }
 
 /** Reads like `RowStore.list`, and offers the rows to the cache. */

@@ -38,8 +38,8 @@ export interface MachineRows {
 
 export interface ScannedRows {
   readonly rows: readonly MachineRow[];
-  /** False if the range has no further row. */
-  readonly mayContinue: boolean;
+  /** The last row, if the limit or the size has ended the scan. Otherwise the range has no further row. */
+  readonly stoppedAt: MachineRow | undefined;
 }
 
 /** The rows of a replica, across restores. */
@@ -96,7 +96,7 @@ export class GroupRows {
       defer: (key, source) => this.#store.defer(prefix + key, source),
       find: (key) => (this.hidden.has(machine) ? undefined : findRow(this.#store, prefix + key)),
       scan: ({ from, isReversed, to }, limit) => {
-        if (this.hidden.has(machine)) return { rows: [], mayContinue: false };
+        if (this.hidden.has(machine)) return { rows: [], stoppedAt: undefined };
         return scanRows(this.#store, { from: prefix + from, to: prefix + to, isReversed }, limit);
       },
       list: (range, limit, maxBytes) => {

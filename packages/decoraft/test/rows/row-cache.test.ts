@@ -65,7 +65,7 @@ it.each([0, 5_000, 100_000, Infinity])('rows agree with a Map through a cache of
       expect(found.rows.map(readText)).toEqual(
         (range.isReversed ? keys.toReversed() : keys).slice(0, limit).map(show),
       );
-      expect(found.mayContinue).toBe(keys.length >= limit);
+      expect(found.stoppedAt !== undefined).toBe(keys.length >= limit);
     },
     () => {
       cache.trim();
@@ -116,7 +116,7 @@ it('ends a scan of large rows at the same row, with and without the cache', () =
   for (let at = 0; at < 9; at++) rows.set(toKey(at), new Uint8Array(300_000));
   for (const limit of [2, 9, 9]) {
     const found = rows.scan(EVERYTHING, limit);
-    expect([found.rows.length, found.mayContinue]).toEqual([Math.min(limit, 4), true]);
+    expect([found.rows.length, found.stoppedAt !== undefined]).toEqual([Math.min(limit, 4), true]);
     cache.trim();
   }
 });

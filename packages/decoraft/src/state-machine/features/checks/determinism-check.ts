@@ -51,8 +51,8 @@ class ObservedRun implements Trace {
     this.requests = [];
   }
 
-  noteEvent(event: object): void {
-    this.events.push(copyValue(this.#codec, event));
+  noteEvent(notified: object): void {
+    this.events.push(copyValue(this.#codec, notified));
   }
 
   noteRequest(request: object): void {

@@ -118,10 +118,10 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const finding = transaction.rehearse(growth, (command, log) =>
     judge(command, createsEntity ? Infinity : growth.countBytes(log, command.timers.requestedArguments)),
   );
-  if (finding || !instances.keys) return finding ?? UNKNOWN;
+  if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
 
   restartIfInterrupted();
-  const copy = instances.keys.copy(key!);
+  const copy = instances.keys.copy(key);
   const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
   const command = transaction.runOnCopy(copy);
   const timerBytes = command.timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);

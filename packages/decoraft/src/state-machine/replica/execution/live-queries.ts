@@ -59,6 +59,10 @@ export function invalidateKey(key?: string): void {
   keyObserver?.write(KEYS, key ?? ALL_KEYS);
 }
 
+function dependOnRow(key: RowKey): void {
+  runningReads?.readRows({ from: key, to: `${key}\0` });
+}
+
 function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): Result {
   keyObserver = observer;
   try {
@@ -344,17 +348,16 @@ export class LiveResults {
 
   /** Returns the rows of a machine such that a write invalidates the results that have read its key. */
   watchRows(machine: MachineId, rows: MachineRows): WatchedRows {
-    const dependOn = (key: RowKey): void => runningReads?.readRows({ from: key, to: `${key}\0` });
     return {
-      dependOn,
+      dependOn: dependOnRow,
       find: (key) => {
-        dependOn(key);
+        dependOnRow(key);
         return rows.find(key);
       },
       scan: (range, limit) => {
         const found = rows.scan(range, limit);
         // A full page does not depend on the rows that follow it.
-        runningReads?.readRows(found.mayContinue ? getRangeThrough(range, found.rows.at(-1)!.key) : range);
+        runningReads?.readRows(found.stoppedAt ? getRangeThrough(range, found.stoppedAt.key) : range);
         return found;
       },
       replace: (key, before, after) => {

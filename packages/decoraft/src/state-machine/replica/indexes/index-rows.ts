@@ -102,7 +102,7 @@ export class IndexRows {
     let bytes = 0;
     while (this.#ownership.holdsAnyKey) {
       const wanted = range.limit + 1 - items.length + skipped;
-      const { mayContinue, rows } = this.#rows.scan(rest, wanted);
+      const { rows, stoppedAt } = this.#rows.scan(rest, wanted);
       for (const row of rows) {
         const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
         const [position, entity, , value] = item;
@@ -112,8 +112,8 @@ export class IndexRows {
         if (items.length > range.limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
           return { items, end: position };
       }
-      if (!mayContinue) break;
-      rest = getRangeAfter(rest, rows.at(-1)!.key);
+      if (!stoppedAt) break;
+      rest = getRangeAfter(rest, stoppedAt.key);
     }
     return { items, end: null };
   }

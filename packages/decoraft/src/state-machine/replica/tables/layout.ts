@@ -45,7 +45,7 @@ export const ENTRIES = '\x02';
 
 /** In an owner, the key of the entity follows `OWNERS` and the four bytes of its slot. */
 const ENTITY_KEY_START = 5;
-const GENERATION_BYTES = 8;
+export const GENERATION_BYTES = 8;
 
 /** Lists the tables of one instance. An empty table has no head, and so needs no space. */
 export interface Directory {

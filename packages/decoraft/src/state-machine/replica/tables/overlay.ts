@@ -60,11 +60,11 @@ export class Overlay {
     let rest = range;
     for (let left = limit; left > 0;) {
       const wanted = Math.min(left, rowsPerRead);
-      const { mayContinue, rows } = this.#stored.scan(rest, wanted === Infinity ? ROWS_PER_READ : wanted);
+      const { rows, stoppedAt } = this.#stored.scan(rest, wanted === Infinity ? ROWS_PER_READ : wanted);
       for (const row of rows) yield row;
-      if (!mayContinue) return;
+      if (!stoppedAt) return;
       left -= rows.length;
-      rest = getRangeAfter(range, rows.at(-1)!.key);
+      rest = getRangeAfter(range, stoppedAt.key);
     }
   }
 

@@ -8,6 +8,7 @@ import {
   decodeStoredRow,
   encodeStoredRow,
   ENTRIES,
+  GENERATION_BYTES,
   type StoredRow,
   type TableHead,
   toTablePrefix,
@@ -66,7 +67,7 @@ export class TableRows {
 
   /** Returns the key of a row or entry without the prefix of this table, and without `base`, such as `VALUES`. */
   getPosition({ key }: MachineRow, base: RowKey): RowKey {
-    return key.slice(this.#getPrefix(this.head!).length + base.length);
+    return key.slice(this.draft.owner.length + GENERATION_BYTES + base.length);
   }
 
   /**
