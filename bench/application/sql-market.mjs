@@ -1,7 +1,8 @@
 /** The `Market` of `market.ts` in PostgreSQL. Each call is one prepared statement, and so one round trip. */
 import { Pool } from 'pg';
 
-const POOL_SIZE = 16;
+/** One for each caller, so that their commits can share a flush. */
+const POOL_SIZE = 64;
 const DEADLOCK = '40P01';
 
 const SCHEMA = `
