@@ -19,7 +19,9 @@ const OUTLETS = 5;
 const CALLERS = 64;
 const CHECKED_CALLS = 20;
 /** The operations take turns, so that a slow moment spoils only one sample. The first pass is the warm-up. */
-const PASSES_MS = [1_300, 700, 700, 700];
+const PASSES_MS = [900, 600, 600, 600];
+/** Before each sample, followers still apply the previous operation, and queries wait for them. */
+const LEAD_IN_MS = 200;
 
 const scale = Number(process.env['BENCH_SCALE']);
 const size = PRODUCTS_PER_OUTLET * Math.ceil(OUTLETS * scale);
@@ -37,8 +39,11 @@ for (const [label, operation] of operations) {
 
 const rates = new Map(operations.map(([label]) => [label, [] as number[]]));
 for (const durationMs of PASSES_MS) {
-  for (const [label, operation] of operations)
-    rates.get(label)!.push(await measureRate(() => operation.run(ordinal++), durationMs * scale));
+  for (const [label, operation] of operations) {
+    const call = () => operation.run(ordinal++);
+    await measureRate(call, LEAD_IN_MS * scale);
+    rates.get(label)!.push(await measureRate(call, durationMs * scale));
+  }
 }
 for (const [label, samples] of rates) report.perSecond[label] = median(samples.slice(1));
 console.log(JSON.stringify(report));
