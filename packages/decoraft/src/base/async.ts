@@ -1,4 +1,5 @@
 import { onAbort } from './events.js';
+import { WaitQueue } from './ordering.js';
 import type { Clock, Random } from './ports.js';
 
 /** Receives the outcome of a call. Saves a promise where calls are frequent. */
@@ -95,9 +96,15 @@ export function afterEventLoopTurn(callback: () => void): void {
   const number = ++scheduledCount;
   finalWrites = undefined;
   setImmediate(() => {
-    if (number === scheduledCount) collectFinalWrites(nextTick);
+    if (number === scheduledCount) collectFinalWrites();
     callback();
   });
+}
+
+/** Calls `callback` when no microtask is left, before any I/O. In a browser, only after those queued so far. */
+export function afterMicrotasks(callback: () => void): void {
+  // A tick that a microtask schedules runs after all microtasks.
+  void Promise.resolve().then(() => (nextTick || queueMicrotask)(callback));
 }
 
 /** Like {@link afterEventLoopTurn}, but the output of the turn's last callback still leaves in that turn. */
@@ -107,15 +114,13 @@ export function scheduleWrite(write: () => void): void {
   else queueMicrotask(write);
 }
 
-function collectFinalWrites(onNextTick: (callback: () => void) => void): void {
+function collectFinalWrites(): void {
   const writes: (() => void)[] = (finalWrites = []);
-  // A tick that a microtask schedules runs after all microtasks, and replies pass through several promises.
-  void Promise.resolve().then(() =>
-    onNextTick(() => {
-      finalWrites = undefined;
-      for (const write of writes) write();
-    }),
-  );
+  // Replies pass through several promises.
+  afterMicrotasks(() => {
+    finalWrites = undefined;
+    for (const write of writes) write();
+  });
 }
 
 /**
@@ -129,22 +134,56 @@ export function assertSynchronous(result: unknown): unknown {
 
 /** Limits how many tasks run at the same time. The others wait in order. */
 export class Semaphore {
-  readonly #waiting: (() => void)[] = [];
-  #free: number;
+  /** The number of slots. A change takes effect at the next {@link release}. */
+  limit: number;
+  readonly #waiting = new WaitQueue<() => void>();
+  #takenCount = 0;
 
-  constructor(count: number) {
-    this.#free = count;
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get isFull(): boolean {
+    return this.#takenCount >= this.limit;
   }
 
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (!this.tryTake()) await new Promise<void>((resolve) => this.#waiting.add(resolve));
     try {
       return await task();
     } finally {
-      const next = this.#waiting.shift();
-      if (next) next();
-      else this.#free += 1;
+      this.release();
+    }
+  }
+
+  tryTake(): boolean {
+    if (this.isFull) return false;
+    this.#takenCount += 1;
+    return true;
+  }
+
+  /** Resolves with false, and without a slot, after `timeoutMs` or when the signal aborts. */
+  async take(clock: Clock, timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    if (signal?.aborted) return false;
+    if (this.tryTake()) return true;
+    return new Promise((resolve) => {
+      const end = (isTaken: boolean): void => {
+        this.#waiting.remove(entry);
+        timer.cancel();
+        removeListener();
+        resolve(isTaken);
+      };
+      const entry = this.#waiting.add(() => end(true));
+      const timer = clock.after(timeoutMs, () => end(false));
+      const removeListener = onAbort(signal, () => end(false));
+    });
+  }
+
+  release(): void {
+    this.#takenCount -= 1;
+    for (let next = this.#waiting.first; next && this.tryTake(); next = this.#waiting.first) {
+      this.#waiting.shift();
+      next();
     }
   }
 }

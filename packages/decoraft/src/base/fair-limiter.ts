@@ -56,6 +56,13 @@ export class FairLimiter {
     return this.#bytes;
   }
 
+  /** Whether a client stays within an equal share of `total` with further requests, if one more client arrives. */
+  isWithinShare(client: LimiterClientId, added: Usage, total: Usage): boolean {
+    const { bytes = 0, count = 0 } = this.#clients.get(client) ?? {};
+    const shares = this.#clients.size + 1;
+    return count + added.count <= total.count / shares && bytes + added.bytes <= total.bytes / shares;
+  }
+
   /**
    * Reserves room for one request of `bytes`. If nothing is pending, a request of any size is accepted;
    * otherwise a large one could never run.

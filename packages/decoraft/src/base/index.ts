@@ -23,6 +23,7 @@
 export { AsyncQueue } from './async-queue.js';
 export {
   afterEventLoopTurn,
+  afterMicrotasks,
   assertSynchronous,
   backoff,
   type BackoffOptions,

@@ -105,7 +105,6 @@ export {
 export { createRemovedError } from './duties/removal.js';
 export { prepareCatchUp } from './snapshots/catch-up.js';
 export { prepareRepair, REPAIR_MESSAGES } from './snapshots/snapshot-repair.js';
-export { ReadScheduler } from './common/read-scheduler.js';
 export { SharedTicker } from './common/ticker.js';
 export { findAwaitedCall } from './services/fault-service.js';
 export { DiskSpace, Volume } from './duties/disk-space.js';

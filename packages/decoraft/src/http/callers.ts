@@ -4,6 +4,7 @@ import { Cluster, DEFAULT_WINDOW } from '../client/index.js';
 import type { SessionId } from '../protocol/index.js';
 import { type Channel, ChannelPool, type Dialer, openChannel } from '../rpc/index.js';
 import type { ApiRequest, Pass, RpcServer, Visitor } from '../rpc/server/index.js';
+import { CallWindow } from './call-window.js';
 import { HttpError } from './problems.js';
 
 /** A client without a request for at least this long is closed, and its session ends. */
@@ -93,6 +94,7 @@ export class Caller {
   /** By group: the sessions of ended streams of events, with the time of that end. The oldest first. */
   readonly detachedSessions = new Map<string, Map<SessionId, number>>();
   readonly #options: CallersOptions;
+  readonly #windows = new WeakMap<object, CallWindow>();
   readonly #credentials: Credentials;
   readonly #forget: () => void;
   readonly #address: string;
@@ -123,6 +125,12 @@ export class Caller {
   /** Sessions that wait for a client to resume must leave room for those in use. */
   get maxDetachedSessions(): number {
     return Math.min(MAX_DETACHED_SESSIONS, (this.#visitor.caller?.account?.quotas.sessions ?? Infinity) / 2);
+  }
+
+  /** Each route has its own window, so that a slow operation delays no other. */
+  getWindow(route: object): CallWindow {
+    if (!this.#windows.has(route)) this.#windows.set(route, new CallWindow(this.#options.clock));
+    return this.#windows.get(route)!;
   }
 
   /** Opens another connection with the same credentials. */

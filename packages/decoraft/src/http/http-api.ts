@@ -48,6 +48,7 @@ import {
 } from '../rpc/server/index.js';
 import { REFLECTION_SERVICE } from '../service/standard/index.js';
 import { estimateHeapBytes, quote, readJson, readQuery } from './arguments.js';
+import type { LedGroup } from './call-window.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';
 import { awaitResult } from './runs.js';
@@ -69,7 +70,7 @@ export interface HttpHandlers {
 
 export interface ServedTarget extends ApiTarget {
   /** The group of a machine. */
-  readonly group?: { readonly group: string; readonly limits: GroupLimits };
+  readonly group?: LedGroup & { readonly group: string; readonly limits: GroupLimits };
   /** The earlier names of a machine, whose URLs stay valid. The oldest first. */
   readonly formerNames?: readonly string[];
   /** The ID of a service. */
@@ -261,7 +262,13 @@ export class HttpApi implements HttpHandlers {
     const call = { ...exchange, ...route, cluster: group, args, entity };
     if (isStream(call)) return openStream(this.#describeStream(call));
     // Starting a call encodes its arguments.
-    const result = await pass.work(() => (call.awaited ? callAndAwait(call, call.awaited) : callOnce(call)));
+    const start = async () =>
+      pass.work(() => (call.awaited ? callAndAwait(call, call.awaited) : callOnce(call)));
+    // A service or a workflow may take any time without an overload. Users are already limited by their quotas.
+    const hasWindow = target.group && !call.awaited && !pass.account;
+    const result = await (hasWindow
+      ? exchange.caller.getWindow(route).run(request, target.group, start)
+      : start());
     // A decoded result is not counted, so it must not wait.
     return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toRevealedJson(result)) };
   }

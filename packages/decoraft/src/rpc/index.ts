@@ -54,6 +54,7 @@ export {
   type OneWayMethod,
   type Service,
   serviceId,
+  toUrgentService,
   type StreamMethod,
   type UnaryMethod,
   withContext,
@@ -67,3 +68,4 @@ export {
   type WebSocketLike,
   type WebSocketOptions,
 } from './websocket-dialer.js';
+export { createNoTimeError, getMaxWaitMs, LONG_SLICE_MS, type WorkScheduler } from './work-scheduler.js';

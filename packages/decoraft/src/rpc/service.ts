@@ -81,6 +81,13 @@ interface MethodBase {
   readonly access?: Access;
   /** Decodes the arguments for the quotas of a user, and for `authorize`. By default, the payload is one. */
   readonly readArguments?: (payload: Uint8Array) => readonly unknown[];
+  /**
+   * By default, a request and each item of its streams wait for the `WorkScheduler`. With `start`, only the request
+   * does, and the handler schedules its later work. With `none`, nothing waits: for heartbeats, probes and the log.
+   *
+   * @internal
+   */
+  readonly scheduling?: 'start' | 'none';
 }
 
 /** One payload in, one payload out. The payload is a view of the received message: copy it to keep it. */
@@ -141,6 +148,11 @@ export interface Service {
    * are interceptors). An optimization for services with very many calls.
    */
   readonly ignoresContext?: boolean | undefined;
+}
+
+/** Returns a service whose calls pass all waiting work on a busy server. Its handlers must be cheap. */
+export function toUrgentService({ ignoresContext, methods }: Service): Service {
+  return { ignoresContext, methods: methods.map((method) => ({ ...method, scheduling: 'none' })) };
 }
 
 /** Names are usually constants of the program; the limit guards against names made up by a caller. */

@@ -85,7 +85,9 @@ describe('an admission controller', () => {
     }
     expect(waiting).toHaveLength(400);
     expect(await offer(1, 100)).toBe(0);
-    expect(await offer(2, 100)).toBe(0);
+    // The excess of the first client leaves another its share: a third of 200.
+    expect(await offer(2, 100)).toBe(67);
+    for (const complete of waiting.splice(400)) complete();
     for (let elapsedMs = 0; elapsedMs < 1_500; elapsedMs += 5) {
       clock.advance(5);
       waiting.shift()?.();
@@ -95,7 +97,7 @@ describe('an admission controller', () => {
     expect(await offer(1, 100)).toBeLessThan(10);
     const ofTheOther = await offer(2, 200);
     expect(ofTheOther).toBeGreaterThan(35);
-    expect(ofTheOther).toBeLessThan(65);
+    expect(ofTheOther).toBeLessThan(70);
     expect(await offer(3, 1)).toBe(1);
   });
 });

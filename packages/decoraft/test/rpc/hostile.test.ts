@@ -381,6 +381,8 @@ describe('a client that exceeds its share', () => {
         writeBare(sink, 'cancel', id === 5 ? 1 : id - 1);
         writeRequest(sink, request('call', id, { method }));
       });
+      // A call that is cancelled while it still waits for its turn never starts.
+      await isFine();
     }
     await until(() => refusals().length > 10);
     expect(refusals().length).toBe(1 + 16 - 3);

@@ -24,7 +24,7 @@ import {
   routeToLeader,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
-import { isSameMetadata } from '../connection/options.js';
+import { DEFAULT_TIMEOUT_MS, isSameMetadata } from '../connection/options.js';
 import {
   ATTEMPT_TIMEOUT_MS,
   getRetryDelayMs,
@@ -37,6 +37,8 @@ import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);
+/** A command that has waited long is only sent if it has this many times the latest latency left. */
+const LATENCY_MARGIN = 3;
 
 export interface CommandPipelineOptions extends GroupCallContext {
   readonly session: SessionId;
@@ -87,6 +89,8 @@ export class CommandPipeline {
   #isScheduled = false;
   /** Number of requests sent so far. */
   #requests = 0;
+  /** The time that the latest response took. */
+  #latencyMs = 0;
 
   constructor(options: CommandPipelineOptions) {
     this.#options = options;
@@ -170,7 +174,30 @@ export class CommandPipeline {
     return this.#sentUpTo < this.#lastSequence || this.#options.queue.size > 0;
   }
 
+  /**
+   * Rejects the oldest commands if their replies would come too late. Under a lasting overload, every command would
+   * otherwise be sent just before its deadline, and the group would work only for callers that have gone.
+   */
+  #rejectLate(): void {
+    const { ports, queue } = this.#options;
+    const nowMs = ports.clock.monotonicMs();
+    let error: DecoraftError | undefined;
+    for (;;) {
+      const command =
+        this.#inFlight === 0 ? (this.#pending.get(this.#pending.firstKey) ?? queue.first) : queue.first;
+      if (!command || command.mayBeApplied || command.isSettled) return;
+      const { timeoutMs = DEFAULT_TIMEOUT_MS } = command.options;
+      if (command.deadlineMs - nowMs >= Math.min(timeoutMs / 2, LATENCY_MARGIN * this.#latencyMs)) return;
+      error ??=
+        this.#overload ??
+        createRefusal('Overloaded', `earlier commands took ${Math.ceil(this.#latencyMs)} ms`);
+      command.lastError = error;
+      this.#reject(command, command.createTimeoutError());
+    }
+  }
+
   #sendQueued(route: Route): void {
+    if (this.#routeFailures === 0) this.#rejectLate();
     const { window } = this.#options;
     let batch: PendingCommand[] = [];
     let bytes = 0;
@@ -227,7 +254,8 @@ export class CommandPipeline {
       deadlineMs = Math.max(deadlineMs, command.deadlineMs);
     }
     const first = batch[0]!;
-    const timeoutMs = Math.min(deadlineMs - ports.clock.monotonicMs(), ATTEMPT_TIMEOUT_MS);
+    const sentMs = ports.clock.monotonicMs();
+    const timeoutMs = Math.min(deadlineMs - sentMs, ATTEMPT_TIMEOUT_MS);
     const { metadata, signal } = first.options;
     const attempt = {
       timeoutMs,
@@ -237,7 +265,10 @@ export class CommandPipeline {
       number,
     };
     callGroup(this.#options, route, PROPOSE, payload, attempt).then(
-      (response) => this.#handleResponse(batch, number, response, route),
+      (response) => {
+        this.#latencyMs = ports.clock.monotonicMs() - sentMs;
+        return this.#handleResponse(batch, number, response, route);
+      },
       (thrown: unknown) => {
         for (const command of batch) {
           command.inFlight--;

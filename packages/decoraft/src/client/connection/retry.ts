@@ -144,7 +144,7 @@ export function retryCall<Result>(
     // The node will still be overloaded at the deadline: fail now, unless the outcome of an earlier attempt
     // must be found out.
     if (!mayHaveHappened && (error.retryAfterMs ?? 0) >= leftMs) throw createTimeoutError();
-    return Math.min(getRetryDelayMs(ports, error, number), leftMs);
+    return Math.min(getRetryDelayMs(ports, error, number), Math.max(0, leftMs));
   };
   return retry(start, { clock, signal, getDelayMs });
 }

@@ -5,6 +5,7 @@ import {
   hasCode,
   isOutOfService,
   NO_BYTES,
+  retry,
   sleep,
   type Wait,
 } from '../../base/index.js';
@@ -38,7 +39,7 @@ import {
 import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions } from '../connection/options.js';
-import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
+import { ATTEMPT_TIMEOUT_MS, getRetryDelayMs, isTransient } from '../connection/retry.js';
 import type { LiveSink, RunningQuery } from './live-query.js';
 
 /** The pause before a query that has exceeded a quota is sent again. */
@@ -183,7 +184,13 @@ export class LiveStream {
 
   /** Sends one request at a time, so that additions and removals keep their order. */
   async #sendChanges({ channel }: Route, stream: Uint8Array, signal: AbortSignal): Promise<void> {
-    const { seen, service } = this.#caller;
+    const { ports, seen, service } = this.#caller;
+    // A new stream would run all queries again, so only the refused request is repeated.
+    const getDelayMs = (thrown: unknown, number: number): number | undefined => {
+      const error = DecoraftError.from(thrown);
+      const isBusy = error.code === 'Overloaded' && error.retryAfterMs !== undefined;
+      return isBusy ? getRetryDelayMs(ports, error, number) : undefined;
+    };
     while (!signal.aborted && this.#unsent.size + this.#sent.size > 0) {
       if (this.#unsent.size + this.#removed.length === 0) {
         this.#failures = 0;
@@ -216,12 +223,14 @@ export class LiveStream {
         added,
         query,
       });
-      const refused = await channel.call(service, methodId(GROUP_METHOD.watch), request, {
-        signal,
-        metadata: addUser(this.#caller.user),
-        timeoutMs: ATTEMPT_TIMEOUT_MS,
-        maxTimeoutMs: Infinity,
-      });
+      const send = () =>
+        channel.call(service, methodId(GROUP_METHOD.watch), request, {
+          signal,
+          metadata: addUser(this.#caller.user),
+          timeoutMs: ATTEMPT_TIMEOUT_MS,
+          maxTimeoutMs: Infinity,
+        });
+      const refused = await retry(send, { clock: ports.clock, signal, getDelayMs });
       if (refused.length > 0) for (const update of decodeLiveUpdates(refused)) this.#refuse(update);
       else this.#retryRefused(2 * added.length);
     }

@@ -6,6 +6,8 @@ import {
   isOutOfService,
   NO_BYTES,
   type Resolvers,
+  Semaphore,
+  sleep,
 } from '../../base/index.js';
 import {
   type BatchResponse,
@@ -48,6 +50,8 @@ import {
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NOTHING_SEEN = { cluster: 0, index: 0 };
+/** The most requests in flight that repeat one which an overloaded node has refused. */
+const MAX_REPEATS = 16;
 
 interface PendingQuery {
   readonly call: MachineCall;
@@ -70,6 +74,8 @@ interface QueryBatch {
   maxCalls: number;
   /** The number of attempts that an overloaded node has refused. */
   overloadCount: number;
+  /** The latest of those refusals. */
+  overload?: DecoraftError;
 }
 
 /**
@@ -80,6 +86,7 @@ export class QueryExecutor {
   readonly #router: KeyRouter<QueryExecutor>;
   /** The batches of this turn. Only the last one takes more queries. */
   readonly #batches: QueryBatch[] = [];
+  readonly #repeats = new Semaphore(MAX_REPEATS);
 
   constructor(caller: GroupCallContext, router: KeyRouter<QueryExecutor>) {
     this.#caller = caller;
@@ -145,7 +152,7 @@ export class QueryExecutor {
       await retryCall(
         this.#caller.ports,
         options,
-        (attempt) => this.#attempt(batch, attempt),
+        (attempt) => (batch.overload ? this.#repeat(batch, attempt) : this.#attempt(batch, attempt)),
         (outcome) => createQueryError('query', options, (failure = outcome)),
       );
     } catch (thrown) {
@@ -154,6 +161,27 @@ export class QueryExecutor {
           failure && (refusal ?? createQueryError(`${call.machine}.${call.name}`, options, failure));
         resolvers.reject(addOperationNames(error ?? thrown, call));
       }
+    }
+  }
+
+  /** Makes an attempt after an overload. Thousands of waiting queries must not each send a request per backoff. */
+  async #repeat(batch: QueryBatch, attempt: RetryAttempt): Promise<void> {
+    const { clock, closed } = this.#caller.ports;
+    const leftMs = attempt.deadlineMs! - clock.monotonicMs();
+    // Just before the deadline, the node would work for a result that comes too late.
+    const hasTime = leftMs > (batch.overload?.retryAfterMs ?? 0);
+    if (!hasTime || !(await this.#repeats.take(clock, leftMs / 2, attempt.signal))) {
+      batch.overloadCount += 1;
+      throw batch.overload;
+    }
+    try {
+      await this.#attempt(batch, attempt);
+      this.#repeats.release();
+    } catch (thrown) {
+      // A refusal may be immediate, so the slot stays taken for the pause that the node has requested.
+      const { retryAfterMs = 0 } = DecoraftError.from(thrown);
+      void sleep(clock, retryAfterMs, closed).then(() => this.#repeats.release());
+      throw thrown;
     }
   }
 
@@ -189,6 +217,7 @@ export class QueryExecutor {
       } catch (thrown) {
         if (isOverloaded(thrown)) {
           batch.overloadCount += 1;
+          batch.overload = DecoraftError.from(thrown);
           batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
         }
         refused.push(route.address);

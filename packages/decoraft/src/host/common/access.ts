@@ -74,11 +74,26 @@ const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
 );
 
 /**
- * Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `decoraft:admin` by
- * default.
+ * The methods that bring the work of clients, and so wait for their turn. All others pass them: those of the log and
+ * of operators, and the heartbeats of sessions.
+ */
+const SCHEDULED_METHODS: ReadonlySet<string> = new Set([
+  GROUP_METHOD.propose,
+  GROUP_METHOD.forward,
+  GROUP_METHOD.query,
+  GROUP_METHOD.live,
+  GROUP_METHOD.watch,
+  GROUP_METHOD.events,
+  GROUP_METHOD.relayEvents,
+]);
+
+/**
+ * Adds the access of {@link GROUP_ACCESS} and the scheduling to a method of a group. Other methods need
+ * `decoraft:admin` by default.
  */
 export function addAccess(method: Method): Method {
-  return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
+  const access = ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN;
+  return { ...method, access, scheduling: SCHEDULED_METHODS.has(method.name) ? 'start' : 'none' };
 }
 
 /**

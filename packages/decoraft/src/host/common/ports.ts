@@ -1,6 +1,5 @@
 import type { Clock, Logger, PendingWaits, Random } from '../../base/index.js';
-import type { Channel, ChannelPool } from '../../rpc/index.js';
-import type { ReadScheduler } from './read-scheduler.js';
+import type { Channel, ChannelPool, WorkScheduler } from '../../rpc/index.js';
 
 /** Connections to other servers, shared by all groups of this server. */
 export interface Channels extends Pick<ChannelPool, 'channel' | 'lastError' | 'peek'> {
@@ -45,7 +44,7 @@ export interface HostPorts {
   /** The heap together with binary data, limited by the container or the computer. */
   readonly memory: HeapGauge;
   /** Shared by all groups of this server. */
-  readonly reads: ReadScheduler;
+  readonly scheduler: WorkScheduler;
   /** Lists operations that take longer than usual. */
   readonly waits: PendingWaits;
   /** Connections to the other servers. Messages may be lost, repeated and reordered. */

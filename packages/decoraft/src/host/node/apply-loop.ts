@@ -80,7 +80,9 @@ export class ApplyLoop {
   readonly #queue: Work[] = [];
   #isBusy = false;
   #turnEndsMs = 0;
-  /** The time spent on an entry before its pauses. */
+  /** The time spent on the first queued entry before its pauses. */
+  #entryMs = 0;
+  /** The time spent since the last report to the listener. */
   #unreportedMs = 0;
   /** Set while the first queued entry has paused, see `Replica.apply`. */
   #paused: Deferred<void> | undefined;
@@ -202,6 +204,7 @@ export class ApplyLoop {
     if (!this.#paused) return;
     this.#paused.resolve();
     this.#paused = undefined;
+    this.#entryMs = 0;
     this.#turnEndsMs = -Infinity;
   }
 
@@ -311,6 +314,7 @@ export class ApplyLoop {
       this.#options;
     const startMs = clock.monotonicMs();
     const notices: DeliveryNotice[] = [];
+    let entryStartMs = startMs - this.#entryMs;
     let count = 0;
     let bytes = 0;
     let batchedCommands = 0;
@@ -324,6 +328,7 @@ export class ApplyLoop {
         if (this.#isStopped) return;
         this.#isWaiting = group.replica.calls.isSuspended;
         this.#paused ??= createDeferred();
+        this.#entryMs = clock.monotonicMs() - entryStartMs;
         break;
       }
       this.#endPause();
@@ -332,7 +337,9 @@ export class ApplyLoop {
       count += 1;
       bytes += entry.data.length;
       verification.applied();
-      proposals.settle(entry.index, entry.term, applied);
+      const entryEndMs = clock.monotonicMs();
+      proposals.settle(entry.index, entry.term, applied, entryEndMs - entryStartMs);
+      entryStartMs = entryEndMs;
       if (applied.notices) notices.push(...applied.notices);
       if (applied.effects) listener.handleEffects(applied.effects);
       // A view of the state at this entry is open: settle it before applying the next entry.

@@ -1,5 +1,6 @@
 import {
   type CheckAccess,
+  type Clock,
   createDeferred,
   createRefusal,
   DecoraftError,
@@ -22,9 +23,10 @@ import {
   type SubscriptionId,
   type SubscriptionPosition,
 } from '../../protocol/index.js';
-import type { Account } from '../../rpc/index.js';
+import { type Account, LONG_SLICE_MS } from '../../rpc/index.js';
 import type { DeliveryNotice, Replica, Subscription, Subscriptions } from '../../state-machine/index.js';
 import { NamedTopic } from '../../state-machine/features/named/index.js';
+import type { HostPorts } from '../common/ports.js';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
 const SUBSCRIPTIONS_PER_ENTRY = 4_096;
@@ -65,6 +67,17 @@ interface Subscriber {
   readonly account: Account | undefined;
 }
 
+type DeliveryPorts = Pick<HostPorts, 'clock' | 'scheduler' | 'soon'>;
+
+/** Connects a stream to its {@link EventDelivery}. */
+interface StreamPort {
+  readonly clock: Clock;
+  /** Calls `flush`, now or in the stream's turn. */
+  requestFlush(stream: SessionEventStream): void;
+  /** Called when the client ends the stream. */
+  onReturn(stream: SessionEventStream): void;
+}
+
 interface Taken {
   readonly position: EventPosition;
   readonly record: OutgoingEventRecord;
@@ -73,6 +86,8 @@ interface Taken {
 
 /** Maximum number of clients served in one turn, so that commands run in between. */
 const STREAMS_PER_TURN = 256;
+/** The kind of work for the scheduler. */
+const EVENTS = 'events';
 
 /**
  * Delivers events from the leader, over one stream for each session. While entries are applied, events are
@@ -82,7 +97,8 @@ const STREAMS_PER_TURN = 256;
 export class EventDelivery {
   readonly #logger: Logger;
   readonly #replica: Replica;
-  readonly #soon: (callback: () => void) => void;
+  readonly #ports: DeliveryPorts;
+  readonly #streamPort: StreamPort;
   readonly #acknowledgements = new EventAcknowledgements();
   readonly #streams = new Map<SessionId, SessionEventStream>();
   /** Topics with new events since the last turn. */
@@ -93,11 +109,15 @@ export class EventDelivery {
   #isTurnScheduled = false;
   #leading = false;
 
-  /** @param soon See `HostPorts.soon`. */
-  constructor(replica: Replica, soon: (callback: () => void) => void, logger: Logger) {
+  constructor(replica: Replica, ports: DeliveryPorts, logger: Logger) {
     this.#logger = logger;
     this.#replica = replica;
-    this.#soon = soon;
+    this.#ports = ports;
+    this.#streamPort = {
+      clock: ports.clock,
+      requestFlush: (stream) => this.#requestFlush(stream),
+      onReturn: (stream) => this.#forget(stream),
+    };
   }
 
   /**
@@ -139,7 +159,7 @@ export class EventDelivery {
       authorize: (key: string) => checker.checkSubscription(key, checkAccess),
       account,
     };
-    const stream = new SessionEventStream(request, this.#replica, (left) => this.#forget(left), subscriber);
+    const stream = new SessionEventStream(request, this.#replica, this.#streamPort, subscriber);
     this.#streams.get(request.session)?.close();
     this.#streams.set(request.session, stream);
     return stream;
@@ -183,14 +203,23 @@ export class EventDelivery {
     if (this.#streams.get(stream.session) === stream) this.#streams.delete(stream.session);
   }
 
+  #requestFlush(stream: SessionEventStream): void {
+    const { scheduler } = this.#ports;
+    if (scheduler.mayRunNow(EVENTS)) return scheduler.runNow(() => stream.flush());
+    this.#due.add(stream);
+    this.#serveSoon();
+  }
+
   #serveSoon(): void {
     if (this.#isTurnScheduled) return;
     this.#isTurnScheduled = true;
-    this.#soon(() => {
+    const { scheduler, soon } = this.#ports;
+    const serve = (): void => {
       this.#isTurnScheduled = false;
       this.#findSubscribers();
       this.#serve();
-    });
+    };
+    soon(() => void scheduler.run(EVENTS, this, serve));
   }
 
   #findSubscribers(): void {
@@ -235,6 +264,7 @@ export class EventDelivery {
       if (left-- === 0) return this.#serveSoon();
       this.#due.delete(stream);
       stream.flush();
+      if (!this.#ports.scheduler.hasTime) left = 0;
     }
   }
 }
@@ -302,7 +332,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
   readonly #named: Replica['named'];
-  readonly #onReturn: (stream: SessionEventStream) => void;
+  readonly #port: StreamPort;
   readonly #subscriber: Subscriber | undefined;
   readonly #refused = new WeakSet<Subscription>();
   readonly #deliveries = new Map<SubscriptionId, Delivery>();
@@ -314,18 +344,17 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
-  /** @param onReturn Called when the client ends the stream. */
   constructor(
     { positions, session }: SessionPositions,
     { named, subscriptions }: Replica,
-    onReturn: (stream: SessionEventStream) => void,
+    port: StreamPort,
     subscriber?: Subscriber,
   ) {
     this.#subscriber = subscriber;
     this.session = session;
     this.#subscriptions = subscriptions;
     this.#named = named;
-    this.#onReturn = onReturn;
+    this.#port = port;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
     for (const { position, subscription: id } of positions) {
       const delivery = this.#deliveries.get(id);
@@ -333,7 +362,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
         delivery.sent = Math.max(delivery.sent, delivery.subscription.topic.numberAfter(position));
       else if (subscriptions.get(id)?.session !== session) this.notifyEnded(id);
     }
-    for (const delivery of this.#deliveries.values()) this.#refresh(delivery);
+    // The first items check the permission of each subscription, even if it has no events.
+    for (const delivery of this.#deliveries.values()) this.#refresh(delivery, subscriber !== undefined);
   }
 
   /** Must be called when a subscription of the session may have new events. */
@@ -391,14 +421,15 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   next(): Promise<Item> {
     if (this.#end?.error) return Promise.reject(this.#end.error);
     if (this.#end) return Promise.resolve({ done: true, value: undefined });
-    if (this.#hasItem) return Promise.resolve({ done: false, value: this.#item() });
-    this.#reader = createDeferred();
-    return this.#reader.promise;
+    const reader = createDeferred<Item>();
+    this.#reader = reader;
+    if (this.#hasItem) this.#port.requestFlush(this);
+    return reader.promise;
   }
 
   return(): Promise<Item> {
     this.close();
-    this.#onReturn(this);
+    this.#port.onReturn(this);
     return Promise.resolve({ done: true, value: undefined });
   }
 
@@ -428,15 +459,15 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   #add(subscription: Subscription): Delivery | undefined {
-    if (!this.#checkAccess(subscription)) return undefined;
+    if (this.#refused.has(subscription)) return undefined;
     const { id, seen } = subscription;
     const delivery: Delivery = { subscription, sent: seen, sentBytes: 0, consumed: seen, isReady: false };
     this.#deliveries.set(id, delivery);
     return delivery;
   }
 
-  #refresh(delivery: Delivery): void {
-    if (delivery.isReady || !canSendMore(delivery)) return;
+  #refresh(delivery: Delivery, needsCheck = false): void {
+    if (delivery.isReady || !(canSendMore(delivery) || needsCheck)) return;
     delivery.isReady = true;
     this.#ready.push(delivery);
   }
@@ -457,7 +488,12 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     let bytes = 0;
     let served = 0;
     const unfinished: Delivery[] = [];
+    // Only the checks of permissions can take long, because they run code of the application.
+    const clock = this.#subscriber && this.#port.clock;
+    const startMs = clock?.monotonicMs() ?? 0;
+    const isLate = (): boolean => clock !== undefined && clock.monotonicMs() - startMs > LONG_SLICE_MS;
     for (const delivery of this.#ready) {
+      if (served > 0 && isLate()) break;
       if (taken.length >= RECORDS_PER_ITEM || bytes >= BYTES_PER_ITEM) break;
       served += 1;
       if (this.#deliveries.get(delivery.subscription.id) !== delivery) continue;
@@ -468,6 +504,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
         if (!next) continue;
         taken.push(next);
         bytes += next.bytes;
+        if (delivery.subscription.topic instanceof NamedTopic && isLate()) break;
       }
       delivery.isReady = canSendMore(delivery);
       if (delivery.isReady) unfinished.push(delivery);

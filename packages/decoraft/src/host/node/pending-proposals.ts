@@ -12,6 +12,11 @@ import { createUnknownOutcomeError, toProposalError } from '../common/errors.js'
 import type { GroupMeters } from '../common/group-meters.js';
 import type { HostSettings } from '../common/settings.js';
 
+export interface TimedApplied extends Applied {
+  /** The time that this node took to apply the entry. Absent if the entry only repeats commands. */
+  readonly durationMs?: number;
+}
+
 interface PendingProposalsOptions {
   readonly settings: Pick<HostSettings, 'maxPendingProposals' | 'maxPendingProposalBytes'>;
   readonly meters: GroupMeters;
@@ -23,7 +28,7 @@ interface PendingProposal {
   term: number;
   readonly bytes: number;
   readonly sinceMs: number;
-  readonly deferred: Deferred<Applied>;
+  readonly deferred: Deferred<TimedApplied>;
 }
 
 /**
@@ -64,7 +69,7 @@ export class PendingProposals {
    * Queues a proposal. Rejects with `NotLeader` or `Overloaded`; `data.appended` says whether the entry may
    * be in a log.
    */
-  add(data: Uint8Array): Promise<Applied> {
+  add(data: Uint8Array): Promise<TimedApplied> {
     const count = this.#queue.length + this.#pending.size;
     if (count > 0 && (count >= this.#maxCount || this.#bytes + data.length > this.#maxBytes)) {
       const message = `${count} proposals of ${this.#bytes} bytes are pending on this node; retry later`;
@@ -105,12 +110,14 @@ export class PendingProposals {
   }
 
   /** Resolves the proposal pending at `index`, or rejects it if another leader's entry took its place. */
-  settle(index: number, term: number, applied: Applied | undefined): void {
+  settle(index: number, term: number, applied: Applied | undefined, durationMs = 0): void {
     const pending = this.#pending.take(index);
     if (!pending) return;
     if (applied && pending.term === term) {
       this.#meters.commitDuration.record(this.#clock.monotonicMs() - pending.sinceMs);
-      this.#release(pending).resolve(applied);
+      this.#release(pending).resolve(
+        durationMs > 0 && applied.index === index ? { ...applied, durationMs } : applied,
+      );
     } else {
       const message = `another leader's entry replaced this one at index ${index}; retry`;
       this.#reject([pending], createRefusal('NotLeader', message));
@@ -137,7 +144,7 @@ export class PendingProposals {
     return { term, bytes, sinceMs: this.#clock.monotonicMs(), deferred: createDeferred() };
   }
 
-  #release({ bytes, deferred }: PendingProposal): Deferred<Applied> {
+  #release({ bytes, deferred }: PendingProposal): Deferred<TimedApplied> {
     this.#bytes -= bytes;
     this.#meters.pendingProposals--;
     return deferred;

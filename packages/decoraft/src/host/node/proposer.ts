@@ -15,7 +15,7 @@ import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import type { Verification } from '../verification/verification.js';
 import type { Leadership } from './leadership.js';
-import type { PendingProposals } from './pending-proposals.js';
+import type { PendingProposals, TimedApplied } from './pending-proposals.js';
 
 /** The bytes that a log segment or a backup adds to the data of an entry. */
 const FRAME_BYTES = 16;
@@ -58,7 +58,7 @@ export class Proposer {
     proposal: Uint8Array,
     caller?: Pick<Caller, 'account' | 'principal'>,
     cause?: AcceptedWork,
-  ): Promise<Applied> {
+  ): Promise<TimedApplied> {
     const principal = caller?.account
       ? {
           id: caller.principal.id,
@@ -94,7 +94,7 @@ export class Proposer {
   }
 
   /** Appends an entry as it is. */
-  proposeData(data: Uint8Array): Promise<Applied> {
+  proposeData(data: Uint8Array): Promise<TimedApplied> {
     const { isStopped, proposals, turnSoon, verification } = this.#options;
     const refusal = isStopped() ? createClosedError() : verification.findRefusal();
     if (refusal) return Promise.reject(refusal);

@@ -147,7 +147,7 @@ export class RaftNode implements NodeView {
     const proposer = new Proposer({ ...common, proposals, leadership, logClock, nextApplied, verification });
     this.proposer = proposer;
     const peers = new PeerMessenger({ ...common, channels, connections });
-    const events = new EventDelivery(group.replica, ports.soon, new ThrottledLogger(logger, clock));
+    const events = new EventDelivery(group.replica, ports, new ThrottledLogger(logger, clock));
     this.events = events;
 
     // The replicated state.

@@ -141,7 +141,10 @@ class AdmissionController {
     nowMs: number,
   ): void {
     if (this.#limiter.count === 0) this.#throughput.begin(nowMs);
-    const current = this.#getCurrentLimit(nowMs);
+    const lowered = this.#getCurrentLimit(nowMs);
+    // A burst is admitted before the limit falls. Its excess must not shut out the clients that request little.
+    const isLight = lowered && this.#limiter.isWithinShare(client, { count, bytes: payload.length }, lowered);
+    const current = isLight ? undefined : lowered;
     const options = call.caller?.account
       ? { count, atMost: this.#getLimitOfUsers(current) }
       : { count, isForwarder: isForwarded, atMost: current };

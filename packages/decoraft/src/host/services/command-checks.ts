@@ -59,6 +59,8 @@ export interface CommandRequest {
 
 /** The result of the checks of calls so far. */
 export interface Findings {
+  /** The time that one check may take. It then removes the commands that it has not seen from {@link checked}. */
+  readonly maxCheckMs: number;
   /** The proposal, with the arguments that the schemas have returned. */
   checked: Proposal;
   /** The invalid calls of the request, with their errors; `undefined` if all are valid. */
@@ -163,12 +165,16 @@ function sampleSpace({ space }: Parts): RequestCheck {
 }
 
 /** One check, because a rule of access may read the arguments, which are decoded only once. */
-function checkAccessAndArguments({ group }: Parts): CallCheck {
+function checkAccessAndArguments({ clock, group }: Parts): CallCheck {
   return ({ context, node, proposal }, findings) => {
     const checkAccess = createNewCallCheck(context, group);
+    const untilMs = clock.monotonicMs() + findings.maxCheckMs;
     findings.checked = measure(context, () =>
-      node.replica.checker.checkProposal(proposal, checkAccess, (call, thrown) =>
-        reject(findings, call, thrown),
+      node.replica.checker.checkProposal(
+        proposal,
+        checkAccess,
+        (call, thrown) => reject(findings, call, thrown),
+        () => clock.monotonicMs() > untilMs,
       ),
     );
   };
@@ -183,7 +189,7 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
     const { origin } = checked;
     const principal = context.caller?.principal;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
-    for (const [at, call] of getCalls(proposal).entries()) {
+    for (const [at, call] of getCalls(proposal).slice(0, getCalls(checked).length).entries()) {
       // A repeated command must receive its first reply.
       if (
         origin.sequence + at <= logged ||
@@ -202,14 +208,21 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
 }
 
 /** While a member is full, rejects the calls that add data. */
-function checkSpace({ sequencer, space }: Parts): CallCheck {
+function checkSpace({ clock, sequencer, space }: Parts): CallCheck {
   return ({ context, node, proposal }, findings) => {
     const refuse = space.findRefusal(node);
     if (!refuse || findings.checked.kind !== 'command') return;
     const { calls, origin } = findings.checked;
     const { replica } = node;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
-    for (const [at, call] of getCalls(proposal).entries()) {
+    const untilMs = clock.monotonicMs() + findings.maxCheckMs;
+    for (const [at, call] of getCalls(proposal).slice(0, calls.length).entries()) {
+      if (at > 0 && clock.monotonicMs() > untilMs) {
+        findings.checked = { ...findings.checked, calls: calls.slice(0, at) };
+        for (const later of getCalls(proposal).slice(at)) findings.rejections?.delete(later);
+        if (findings.rejections?.size === 0) findings.rejections = undefined;
+        return;
+      }
       // A repeated command must receive its first reply.
       if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
       const { machine } = replica.keys.unwrap(calls[at]!);

@@ -3,6 +3,8 @@ import {
   DecoraftError,
   type Deferred,
   getErrorMessageWithoutCode,
+  getDetail,
+  NO_BYTES,
   type Timer,
 } from '../../base/index.js';
 import {
@@ -13,6 +15,7 @@ import {
   encodeProposal,
   encodeResponse,
   getCalls,
+  getSession,
   GROUP_METHOD,
   MAX_FIRST_CALLS,
   NOT_LOGGED,
@@ -21,7 +24,14 @@ import {
   type Reply,
   type SessionId,
 } from '../../protocol/index.js';
-import { type CallContext, type ConnectionInfo, encodeValue } from '../../rpc/index.js';
+import {
+  type CallContext,
+  type ConnectionInfo,
+  createNoTimeError,
+  encodeValue,
+  getMaxWaitMs,
+  LONG_SLICE_MS,
+} from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createNewCallCheck, findForeignSessionError, measure } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
@@ -32,7 +42,12 @@ import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-hos
 import type { RaftNode } from '../node/raft-node.js';
 import type { Append, CommandChecks, CommandRequest, Findings } from './command-checks.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
+import { LogBudget } from './log-budget.js';
 import { createOutOfOrderError } from './session-sequencer.js';
+
+/** Short, because the log has no further work of a refused session, and its client now sends less at a time. */
+const RETRY_AFTER_MS = 10;
+const EARLIER_INVALID = 'an earlier command of the batch was invalid';
 
 export interface CommandServiceOptions {
   readonly host: GroupHost;
@@ -44,14 +59,28 @@ export interface CommandServiceOptions {
   readonly checks: CommandChecks;
 }
 
+/** The first calls of a request, which have been checked, and appended if they are valid. */
+interface Part {
+  readonly count: number;
+  /** If false, the calls after this part would be out of order. */
+  readonly isValid: boolean;
+  readonly replies: Promise<readonly Reply[]>;
+}
+
 /**
  * Takes the proposals of clients to the log. A follower forwards them. The leader runs the list in
  * `command-checks.ts`, and appends what has passed.
+ *
+ * Usually, a batch becomes one entry at once. If its checks take long, or its commands exceed the `LogBudget`, it is
+ * appended in *parts*, between which other sessions have their turns.
  */
 export class CommandService implements Duty {
   readonly #options: CommandServiceOptions;
   readonly #host: GroupHost;
   readonly #append: Append;
+  readonly #budget = new LogBudget();
+  /** By session: resolves when its last waiting request has been appended, or with the reason why not. */
+  readonly #lines = new Map<SessionId, Promise<DecoraftError | undefined>>();
   /** Set while commands wait for a new leader. */
   #awaitedElection: { readonly ended: Deferred<void>; readonly timer: Timer } | undefined;
 
@@ -96,19 +125,88 @@ export class CommandService implements Duty {
     if (foreign) {
       // Unlike an error, a response names this cluster.
       const length = Math.max(1, getCalls(request.proposal).length);
-      return respond(
-        node,
-        call.connection,
-        undefined,
-        Array.from({ length }, () => toRefusal(foreign)),
-      );
+      return respond(node, call.connection, repeatRefusal(length, foreign));
     }
     for (const check of this.#options.checks.request) check(request);
     if (request.proposal.kind === 'open-session' && request.proposal.first)
       return this.#openWithCommands(request, request.proposal);
-    const { checked, rejections } = this.#checkCalls(request);
-    if (rejections) return this.#proposeValidPart(request, rejections);
-    return respond(node, call.connection, this.#append(request, checked));
+    const session = getSession(request.proposal);
+    const first = session !== undefined && this.#lines.has(session) ? undefined : this.#proposePart(request);
+    const isWhole = first?.count === getCalls(request.proposal).length;
+    return respond(node, call.connection, isWhole ? first.replies : this.#proposeInParts(request, first));
+  }
+
+  /** Checks and appends as many calls as it may, from the one at `start`. Returns `undefined` if the log has no room. */
+  #proposePart(whole: CommandRequest, start = 0): Part | undefined {
+    const { proposal } = whole;
+    const calls = getCalls(proposal);
+    const allowed =
+      proposal.kind === 'command'
+        ? this.#budget.countAllowed(proposal.origin.session, calls.slice(start))
+        : Infinity;
+    if (allowed === 0) return undefined;
+    const offered = sliceRequest(whole, start, allowed);
+    const { checked, rejections } = this.#checkCalls(offered, LONG_SLICE_MS);
+    const count = getCalls(checked).length;
+    const request = sliceRequest(offered, 0, count);
+    const replies = rejections
+      ? this.#proposeValidCalls(request, rejections, calls.length === 1)
+      : listReplies(this.#append(request, checked));
+    return { count, isValid: !rejections, replies };
+  }
+
+  /** Appends the rest of a request after the earlier requests of its session, and refuses what waits for too long. */
+  async #proposeInParts(request: CommandRequest, first: Part | undefined): Promise<readonly Reply[]> {
+    const session = getSession(request.proposal)!;
+    const parts = first ? [first] : [];
+    const line = this.#appendParts(request, parts, this.#lines.get(session));
+    this.#lines.set(session, line);
+    const refusal = await line;
+    if (this.#lines.get(session) === line) this.#lines.delete(session);
+    if (parts.length === 0) throw refusal;
+    return joinReplies(parts, getCalls(request.proposal).length, refusal);
+  }
+
+  /** Adds to `parts` until they cover the request. Resolves with the reason if they do not. Never rejects. */
+  async #appendParts(
+    request: CommandRequest,
+    parts: Part[],
+    earlier: Promise<DecoraftError | undefined> | undefined,
+  ): Promise<DecoraftError | undefined> {
+    const { context, proposal } = request;
+    const { clock, scheduler } = this.#host.ports;
+    const session = getSession(proposal)!;
+    const untilMs = clock.monotonicMs() + getMaxWaitMs(context.remainingMs);
+    const whenReady = () => this.#options.upgrades.whenSwitched ?? context.caller?.account?.whenReady();
+    const countProposed = (): number => parts.reduce((sum, { count }) => sum + count, 0);
+    const takeTurn = (): Promise<unknown> | undefined => {
+      if (getLeaderNode(this.#host) !== request.node) throw createNotLeaderError(request.node);
+      if (!context.isAwaited || clock.monotonicMs() > untilMs)
+        throw createNoTimeError('this command', RETRY_AFTER_MS);
+      const ready = whenReady();
+      if (ready) return ready;
+      // The state may have changed during the wait. The bytes of the payload have already been counted.
+      for (const check of this.#options.checks.request) check({ ...request, payload: NO_BYTES });
+      const part = this.#proposePart(request, countProposed());
+      if (!part) return this.#budget.whenReleased(session);
+      parts.push(part);
+      return undefined;
+    };
+    // After a refusal, the later commands of the session would only be checked to find them out of order.
+    const earlierRefusal = await earlier;
+    if (earlierRefusal?.code === 'Overloaded' && 'origin' in proposal) return earlierRefusal;
+    try {
+      for (;;) {
+        const last = parts.at(-1);
+        // `joinReplies` handles a rejection, but only later.
+        last?.replies.catch(() => undefined);
+        if (last && countProposed() === getCalls(proposal).length) return undefined;
+        if (last?.isValid === false) return createOutOfOrderError(EARLIER_INVALID);
+        await scheduler.run('commands', context.caller?.account?.id ?? session, takeTurn);
+      }
+    } catch (thrown) {
+      return DecoraftError.from(thrown);
+    }
   }
 
   /**
@@ -151,8 +249,9 @@ export class CommandService implements Duty {
     let isAppended = false;
     try {
       for (const check of this.#options.checks.request) check(request);
-      const { checked, rejections } = this.#checkCalls(request);
+      const { checked, rejections } = this.#checkCalls(request, LONG_SLICE_MS);
       if (rejections) return undefined;
+      if (this.#budget.countAllowed(session, getCalls(checked)) < calls.length) return undefined;
       const applying = this.#append(request, checked);
       isAppended = node.proposer.flush() > session;
       return await applying;
@@ -191,18 +290,23 @@ export class CommandService implements Duty {
     return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
   }
 
-  #checkCalls(request: CommandRequest): Findings {
-    const findings: Findings = { checked: request.proposal, rejections: undefined };
+  #checkCalls(request: CommandRequest, maxCheckMs = Infinity): Findings {
+    const findings: Findings = { maxCheckMs, checked: request.proposal, rejections: undefined };
     for (const check of this.#options.checks.calls) check(request, findings);
     return findings;
   }
 
   /**
    * Upgrades machines for calls that need a newer build. Then appends the calls before the first invalid one.
+   *
+   * @param isAlone Whether the client has sent only this call. Its error then fails the request.
    */
-  async #proposeValidPart(request: CommandRequest, firstRejections: Rejections): Promise<Uint8Array> {
+  async #proposeValidCalls(
+    request: CommandRequest,
+    firstRejections: Rejections,
+    isAlone: boolean,
+  ): Promise<readonly Reply[]> {
     const { context, node, proposal } = request;
-    const { connection } = context;
     const checkAccess = createNewCallCheck(context, this.#host.group);
     const failures = new Map<Call, unknown>();
     const upgrade = ([call, rejection]: readonly [Call, unknown]): Promise<unknown> =>
@@ -213,21 +317,23 @@ export class CommandService implements Duty {
     if (!node.isLeader) throw createNotLeaderError(node);
     const { checked, rejections: remaining = [] } = this.#checkCalls(request);
     const rejections = new Map([...remaining, ...failures]);
-    if (rejections.size === 0) return respond(node, connection, this.#append(request, checked));
+    if (rejections.size === 0) return listReplies(this.#append(request, checked));
     const calls = getCalls(proposal);
-    if (checked.kind !== 'command' || calls.length === 1) throw [...rejections.values()][0];
+    if (checked.kind !== 'command' || isAlone) throw [...rejections.values()][0];
     const validCount = calls.findIndex((call) => rejections.has(call));
     const valid = { ...checked, calls: checked.calls.slice(0, validCount) };
     const applying = validCount > 0 ? this.#append(request, valid) : undefined;
     const refusals = measure(context, () => refuseCalls(calls.slice(validCount), rejections));
-    return respond(node, connection, applying, refusals);
+    return applying ? listReplies(applying, refusals) : refusals;
   }
 
   #appendToLog({ context, node, payload, proposal }: CommandRequest, valid: Proposal): Promise<Applied> {
     const data = valid === proposal ? payload : encodeProposal(valid);
     // The output of a schema may be larger than its input.
     checkRequestBytes(data.length, this.#options.maxMessageBytes);
-    return node.proposer.proposeStamped(data, context.caller);
+    const applying = node.proposer.proposeStamped(data, context.caller);
+    if (valid.kind === 'command') this.#budget.add(valid.origin.session, valid.calls, applying);
+    return applying;
   }
 }
 
@@ -239,7 +345,7 @@ type Rejections = ReadonlyMap<Call, unknown>;
  * client repeats the valid ones, after it has cancelled or adapted the invalid ones.
  */
 function refuseCalls(calls: readonly Call[], rejections: Rejections): readonly Reply[] {
-  const outOfOrder = createOutOfOrderError('an earlier command of the batch was invalid');
+  const outOfOrder = createOutOfOrderError(EARLIER_INVALID);
   return calls.map((call) => toRefusal(DecoraftError.from(rejections.get(call) ?? outOfOrder)));
 }
 
@@ -252,15 +358,56 @@ function toRefusal(error: DecoraftError): Reply {
   };
 }
 
-/** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */
+/** Returns the request for at most `count` commands from the one at `start`, as if the client had sent only these. */
+function sliceRequest(request: CommandRequest, start: number, count: number): CommandRequest {
+  const whole = request.proposal;
+  if (whole.kind !== 'command' || count >= whole.calls.length) return request;
+  const origin = { ...whole.origin, sequence: whole.origin.sequence + start };
+  const proposal = { ...whole, origin, calls: whole.calls.slice(start, start + count) };
+  return { ...request, proposal, payload: encodeProposal(proposal) };
+}
+
+/** Returns the replies to the calls that were logged, followed by `refusals` of the others. */
+function listReplies(applying: Promise<Applied>, refusals?: readonly Reply[]): Promise<readonly Reply[]> {
+  return applying.then((applied) => {
+    const logged = applied.replies ?? [applied];
+    return refusals ? [...logged, ...refusals] : logged;
+  });
+}
+
+/**
+ * Returns the replies to a batch of `count` calls, with `refusal` for those after the last part. The replies end
+ * before the first call whose outcome is unknown. The client then repeats that call and the later ones.
+ */
+async function joinReplies(
+  parts: readonly Part[],
+  count: number,
+  refusal: DecoraftError | undefined,
+): Promise<readonly Reply[]> {
+  const replies: Reply[] = [];
+  for (const part of parts) {
+    const own = await part.replies.catch((thrown: unknown) => {
+      if (part.count === count) throw thrown;
+      if (getDetail(thrown, 'appended') === false)
+        return repeatRefusal(part.count, DecoraftError.from(thrown));
+      if (replies.length === 0) throw thrown;
+      return [];
+    });
+    replies.push(...own);
+    if (own.length < part.count) return replies;
+  }
+  return refusal ? [...replies, ...repeatRefusal(count - replies.length, refusal)] : replies;
+}
+
+function repeatRefusal(count: number, error: DecoraftError): readonly Reply[] {
+  return Array<Reply>(count).fill(toRefusal(error));
+}
+
 async function respond(
   { cluster }: RaftNode,
   { maxResultBytes }: ConnectionInfo,
-  applying: Promise<Applied> | undefined,
-  refusals?: readonly Reply[],
+  pending: readonly Reply[] | Promise<readonly Reply[]>,
 ): Promise<Uint8Array> {
-  const applied = await applying;
-  const logged = applied ? (applied.replies ?? [applied]) : [];
-  const replies = refusals ? [...logged, ...refusals] : logged;
+  const replies = await pending;
   return encodeResponse({ cluster, leaderAddress: undefined, replies }, 'command', maxResultBytes);
 }

@@ -28,7 +28,14 @@ import {
   type Outcome,
   type WatchRequest,
 } from '../../protocol/index.js';
-import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import {
+  type Account,
+  type CallContext,
+  decodeValue,
+  encodeValue,
+  getMaxWaitMs,
+  type Method,
+} from '../../rpc/index.js';
 import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '../../state-machine/index.js';
 import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from '../common/access.js';
 import type { Duty } from '../duties/duty.js';
@@ -47,6 +54,8 @@ const READ_BYTES = 256;
 const CHECK_MS = 1_000;
 /** After this size, a stream lets the others run. */
 const ITEM_BYTES = 32_768;
+/** While other queries are outdated, one in this many runs is that of a postponed query. */
+const RUNS_PER_POSTPONED = 8;
 /** Upper bound of the bytes that an item adds to one response. */
 const UPDATE_HEAD_BYTES = 17;
 const CODEC = { encode: encodeValue, decode: decodeValue };
@@ -76,6 +85,8 @@ interface LiveQuery {
   readonly id: number;
   readonly call: Call;
   readonly onChange: () => void;
+  /** In monotonic time. */
+  readonly addedMs: number;
   /** `undefined` before the first run, while the call is refused, and for a built-in machine. */
   result?: WatchedResult | undefined;
   /** The permission that the last run needed. */
@@ -85,7 +96,7 @@ interface LiveQuery {
   keptBytes: number;
 }
 
-/** Shared by all streams of a group. They also share one queue for time, so that thousands delay no other query. */
+/** Shared by all streams of a group. */
 interface Budget {
   /** The total weight of all queries. */
   weight: number;
@@ -100,6 +111,14 @@ class LiveStream {
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
+  /**
+   * New queries that have waited too long for their first run. A live query is not refused for that, but others pass
+   * it: in a strict order, a lasting overload would bring each value just when its user stops waiting.
+   */
+  readonly #postponed = new Set<LiveQuery>();
+  #runCount = 0;
+  /** The queries whose permission is due for a check. */
+  readonly #unchecked = new Set<LiveQuery>();
   #wake: (() => void) | undefined;
   #error: DecoraftError | undefined;
 
@@ -131,6 +150,7 @@ class LiveStream {
       id,
       call: { ...call, args: new Uint8Array(call.args) },
       onChange,
+      addedMs: this.#host.ports.clock.monotonicMs(),
       keptBytes: 0,
     };
     this.#queries.set(id, query);
@@ -145,6 +165,8 @@ class LiveStream {
     query.result?.unwatch(query.onChange);
     this.#queries.delete(id);
     this.#outdated.delete(query);
+    this.#postponed.delete(query);
+    this.#unchecked.delete(query);
     const weight = getWeight(query.call.args.length);
     this.#budget.weight -= weight;
     this.#account?.release('liveQueries', weight);
@@ -162,41 +184,60 @@ class LiveStream {
    * on anything.
    */
   check(): void {
+    const isChecking = this.#unchecked.size > 0;
+    for (const query of this.#queries.values()) {
+      if (!query.result) query.onChange();
+      else if (query.permission && !isChecking) this.#unchecked.add(query);
+    }
+    if (!isChecking) this.#checkPermissionsLater();
+  }
+
+  #checkPermissionsLater(): void {
+    if (this.#unchecked.size === 0) return;
+    this.#host.ports.scheduler.enqueue('permissions', this.context.connection, () => {
+      measure(this.context, () => this.#checkPermissions());
+      this.#checkPermissionsLater();
+    });
+  }
+
+  #checkPermissions(): void {
     const checkAccess = createAccessCheck(this.context, this.#host.group);
-    for (const { onChange, permission, result } of this.#queries.values()) {
+    for (const query of this.#unchecked) {
+      this.#unchecked.delete(query);
       try {
-        if (!result) onChange();
-        else if (permission) checkAccess?.(...permission);
+        checkAccess?.(...query.permission!);
       } catch {
-        onChange();
+        query.onChange();
       }
+      if (!this.#host.ports.scheduler.hasTime) return;
     }
   }
 
   /** Waits for changed results. Rejects with the error passed to {@link end}. */
   async nextItem(): Promise<Uint8Array> {
     for (;;) {
-      if (this.#outdated.size === 0 && !this.#error)
+      if (this.#outdated.size + this.#postponed.size === 0 && !this.#error)
         await new Promise<void>((resolve) => (this.#wake = resolve));
-      const { reads } = this.#host.ports;
-      const updates = await reads.runLater<readonly LiveUpdate[] | void>(this.#budget, (untilMs) => {
+      const { scheduler } = this.#host.ports;
+      const source = this.#account?.id ?? this.context.connection.id;
+      const updates = await scheduler.runLater<readonly LiveUpdate[] | void>('live queries', source, () => {
         if (this.#error) throw this.#error;
         const node = getStartedNode(this.#host);
         node.verification.assertUsable();
         const ready = node.snapshots.whenRestored() ?? this.#account?.whenReady();
-        return ready ?? measure(this.context, () => this.#runOutdated(node, untilMs));
+        return ready ?? measure(this.context, () => this.#runOutdated(node));
       });
       if (updates?.length) return encodeLiveUpdates(updates);
     }
   }
 
-  #runOutdated(node: RaftNode, untilMs: number): readonly LiveUpdate[] {
+  #runOutdated(node: RaftNode): readonly LiveUpdate[] {
     const { cluster, replica, state } = node;
-    const { clock } = this.#host.ports;
+    const { scheduler } = this.#host.ports;
     const maxBytes = this.context.connection.maxResultBytes - UPDATE_HEAD_BYTES;
     const updates: LiveUpdate[] = [];
     let bytes = 0;
-    for (const query of this.#outdated) {
+    for (const query of this.#listDue()) {
       const outcome = maskOutcome(this.context, this.#run(node, query));
       if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
         const delta = findDelta(query.sent, outcome, maxBytes);
@@ -208,9 +249,27 @@ class LiveStream {
       }
       query.sent = outcome;
       this.#outdated.delete(query);
-      if (clock.monotonicMs() > untilMs) break;
+      this.#postponed.delete(query);
+      this.#runCount += 1;
+      if (!scheduler.hasTime) break;
     }
     return updates;
+  }
+
+  /** Yields the outdated and the postponed queries in the order in which they should run. */
+  *#listDue(): Generator<LiveQuery> {
+    const { clock } = this.#host.ports;
+    for (const query of this.#outdated) {
+      if (!query.sent && clock.monotonicMs() - query.addedMs > getMaxWaitMs()) {
+        this.#outdated.delete(query);
+        this.#postponed.add(query);
+        continue;
+      }
+      const [oldest] = this.#runCount % RUNS_PER_POSTPONED === 0 ? this.#postponed : [];
+      if (oldest) yield oldest;
+      yield query;
+    }
+    yield* this.#postponed;
   }
 
   #run({ replica }: RaftNode, query: LiveQuery): Outcome {

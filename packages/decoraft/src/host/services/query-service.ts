@@ -9,7 +9,7 @@ import {
   type Outcome,
   type QueryRequest,
 } from '../../protocol/index.js';
-import type { CallContext } from '../../rpc/index.js';
+import { type CallContext, createNoTimeError } from '../../rpc/index.js';
 import { createNewCallCheck, measure } from '../common/access.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
 import type { MachineUpgradeCoordinator } from '../duties/machine-versions.js';
@@ -22,12 +22,8 @@ const MAX_BEHIND_MS = 1_000;
 /** The part of `maxLeaderlessMs` after which live queries try another node. */
 const DOUBT_SHARE = 0.2;
 
-/**
- * A request that has waited this long for time gets the results so far, or `Overloaded`. Far below the timeout of an
- * attempt, after which the client would repeat the request elsewhere while this node still works on it.
- */
-const MAX_QUEUED_MS = 1_000;
-const RETRY_AFTER_MS = 250;
+/** The kind of work for the scheduler. */
+const QUERIES = 'queries';
 /** A batch with larger results responds at the end of its slice, so that waiting batches take little memory. */
 const MAX_KEPT_BYTES = 65_536;
 
@@ -81,37 +77,39 @@ export class QueryService {
       outcomes: [],
       bytes: 0,
     };
-    const mayRunNow = !fresh && !node.snapshots.whenRestored() && ports.reads.hasTime;
-    const response = mayRunNow ? ports.reads.runNow((untilMs) => this.#runSlice(batch, untilMs)) : undefined;
+    const mayRunNow = !fresh && !node.snapshots.whenRestored() && ports.scheduler.mayRunNow(QUERIES);
+    const response = mayRunNow ? ports.scheduler.runNow(() => this.#runSlice(batch)) : undefined;
     return response ?? this.#respondLater(batch, fresh);
   }
 
+  /** A batch that has waited too long for its turns gets the results so far, or `Overloaded`. */
   async #respondLater(batch: Batch, fresh: Promise<void> | undefined): Promise<Uint8Array> {
     const { call, node, outcomes } = batch;
-    const { clock, reads } = this.#host.ports;
+    const { scheduler } = this.#host.ports;
     const whenReady = () => node.snapshots.whenRestored() ?? call.caller?.account?.whenReady();
-    let queuedMs = 0;
-    await fresh;
+    if (fresh) await fresh;
+    let isOverdue = scheduler.limitWait(call.remainingMs);
     for (;;) {
-      await whenReady();
-      const sinceMs = clock.monotonicMs();
-      const response = await reads.run(call.connection.id, (untilMs) => {
+      const ready = whenReady();
+      if (ready) {
+        await ready;
+        isOverdue = scheduler.limitWait(call.remainingMs);
+      }
+      const response = await scheduler.run(QUERIES, call.caller?.account?.id ?? call.connection.id, () => {
         getStartedNode(this.#host);
         if (!call.isAwaited)
           throw new DecoraftError('Cancelled', 'the caller cancelled the query or disconnected');
         if (whenReady()) return undefined;
-        if (queuedMs + clock.monotonicMs() - sinceMs < MAX_QUEUED_MS)
-          return measure(call, () => this.#runSlice(batch, untilMs));
-        if (outcomes.length === 0) throw createOverloadError(node);
+        if (!isOverdue()) return measure(call, () => this.#runSlice(batch));
+        if (outcomes.length === 0) throw createNoTimeError('this query');
         return this.#respond(batch);
       });
       if (response) return response;
-      queuedMs += clock.monotonicMs() - sinceMs;
     }
   }
 
   /** Runs the next queries of a batch. Returns the response, unless the time has run out first. */
-  #runSlice(batch: Batch, untilMs: number): Uint8Array | undefined {
+  #runSlice(batch: Batch): Uint8Array | undefined {
     const { call, checkAccess, node, outcomes, request } = batch;
     const { containment, replica, verification } = node;
     verification.assertUsable();
@@ -124,7 +122,7 @@ export class QueryService {
       // A small request must not fill the memory with results, or exceed a quota. The client repeats the rest.
       const mustEnd = batch.bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs();
       if (mustEnd || outcomes.length === request.calls.length) break;
-      if (this.#host.ports.clock.monotonicMs() <= untilMs) continue;
+      if (this.#host.ports.scheduler.hasTime) continue;
       if (batch.bytes > MAX_KEPT_BYTES) break;
       return undefined;
     }
@@ -261,12 +259,6 @@ function createCutOffError({ id, leadership: { leaderlessMs } }: RaftNode): Deco
       "another node, or read with consistency 'local'",
     { data: { appended: false, isCutOff: true } },
   );
-}
-
-function createOverloadError({ id }: RaftNode): DecoraftError {
-  const problem = `node ${id} has had no time for this query within ${MAX_QUEUED_MS} ms`;
-  const remedy = 'retry later, or make the slowest queries cheaper';
-  return createRefusal('Overloaded', `${problem}; ${remedy}`, { retryAfterMs: RETRY_AFTER_MS });
 }
 
 function createLagError({ id, leaderAddress, replica }: RaftNode): DecoraftError {

@@ -8,7 +8,7 @@ import {
   systemRandom,
 } from '../../base/index.js';
 import { type Cluster, connect } from '../../client/index.js';
-import type { Dialer } from '../../rpc/index.js';
+import { type Dialer, toUrgentService } from '../../rpc/index.js';
 import { FailureDetector } from '../heartbeats/failure-detector.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import '../heartbeats/generated/operations.js';
@@ -86,7 +86,7 @@ export class Membership {
       options.relay,
     );
     raft.register(MEMBER_REGISTRY_NAME, registry);
-    server.register(this.#service, heartbeats);
+    server.register(this.#service, toUrgentService(heartbeats));
     this.#failureDetector.start();
   }
 

@@ -42,6 +42,9 @@ const BYTE_WORK_MS = 10 / (1 << 20);
 const USERS_BUFFER_SHARE = 0.75;
 const SMALL_RESULT_BYTES = 8_192;
 
+/** The kind of work for the scheduler. */
+const USER_FRAMES = 'frames of users';
+
 /** See `PartSender`. */
 const PART_WINDOW_BYTES = 131_072;
 
@@ -162,7 +165,7 @@ export class ServerConnection implements ConnectionEvents {
   #isAuthenticating = false;
   /** Set after the hello of a user. */
   #account: Account | undefined;
-  /** Messages of a user that wait for its quota of work. The connection is paused while there are any. */
+  /** Messages of a user that wait for its quota of work, or for their turn. The connection is paused meanwhile. */
   readonly #inbox = new WaitQueue<ByteReader>();
   #isWaiting = false;
   /** Unsent bytes as last reported to the server. */
@@ -299,28 +302,37 @@ export class ServerConnection implements ConnectionEvents {
     account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);
   }
 
-  /** Handles frames as fast as the user's quota allows and its client reads the responses. */
+  /** Handles frames as fast as the user's quota and the scheduler allow, and its client reads the responses. */
   #handleInbox(account: Account): void {
-    try {
-      for (let reader = this.#inbox.first; reader && !this.#hasEnded; reader = this.#inbox.first) {
-        const ready = this.#whenWritable();
-        if (ready) return void this.#resumeAfter(ready, account);
-        this.#keepAlive?.recordActivity();
-        account.measure(() => this.#handle(readNextFrame(reader, this.#received), this.#dispatcher));
-        if (reader.remaining === 0) this.#inbox.shift();
+    const { scheduler } = this.#scope;
+    while (this.#inbox.size > 0 && !this.#hasEnded) {
+      const ready = this.#whenWritable();
+      if (!ready && scheduler.mayRunNow(USER_FRAMES)) {
+        scheduler.runNow(() => this.#handleNextFrame(account));
+        continue;
       }
+      if (!this.#isWaiting) this.#connection.pause();
+      this.#isWaiting = true;
+      if (ready) return void ready.then(() => this.#handleInbox(account));
+      return scheduler.enqueue(USER_FRAMES, account.id, () => {
+        if (!this.#hasEnded && !this.#whenWritable()) this.#handleNextFrame(account);
+        this.#handleInbox(account);
+      });
+    }
+    if (!this.#isWaiting) return;
+    this.#isWaiting = false;
+    if (!this.#congestion) this.#connection.resume();
+  }
+
+  #handleNextFrame(account: Account): void {
+    const reader = this.#inbox.first!;
+    this.#keepAlive?.recordActivity();
+    try {
+      account.measure(() => this.#handle(readNextFrame(reader, this.#received), this.#dispatcher));
+      if (reader.remaining === 0) this.#inbox.shift();
     } catch (thrown) {
       this.#reject(thrown);
     }
-  }
-
-  async #resumeAfter(ready: Promise<void>, account: Account): Promise<void> {
-    this.#isWaiting = true;
-    this.#connection.pause();
-    await ready;
-    this.#isWaiting = false;
-    this.#handleInbox(account);
-    if (!this.#isWaiting && !this.#congestion) this.#connection.resume();
   }
 
   #whenWritable(): Promise<void> | undefined {
@@ -380,6 +392,7 @@ export class ServerConnection implements ConnectionEvents {
       responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope, this.#account),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
       whenWritable: () => this.#whenWritable(),
+      onError: (thrown) => this.#reject(thrown),
     });
     this.#keepAlive = new KeepAlive({
       clock,
@@ -400,7 +413,8 @@ export class ServerConnection implements ConnectionEvents {
       case 'send':
       case 'gather':
       case 'converse':
-        dispatcher?.request(frame);
+        // The frames of a user have already waited in the inbox.
+        dispatcher?.request(frame, this.isOfUser);
         break;
       case 'item':
         dispatcher?.item(frame.requestId, frame.payload);

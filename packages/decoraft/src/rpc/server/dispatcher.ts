@@ -21,10 +21,12 @@ import type { RpcLimits } from '../limits.js';
 import { findWorkRefusal, type Gate, type Pass, type Visitor } from '../security/gate.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
 import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
+import type { WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
 import type { RegisteredMethod, ServiceRegistry } from './service-registry.js';
 import { type ActiveStream, IncomingRequestStreams, runStream, type StreamingMethod } from './streams.js';
+import { WaitingRequests } from './waiting-requests.js';
 
 /**
  * A handler keeps running after its caller has cancelled, until it settles. The total number of running
@@ -51,6 +53,7 @@ export interface ServerScope {
   readonly failureLogger: Logger;
   /** Limits the running requests of all connections. */
   readonly limiter: FairLimiter;
+  readonly scheduler: WorkScheduler;
   /** Whether new requests are refused because the server is closing. */
   readonly isDraining: boolean;
   /** Called for every handler that may read context variables. */
@@ -70,6 +73,8 @@ export interface DispatcherOptions {
   readonly connection: ConnectionInfo;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
+  /** Receives the errors that {@link Dispatcher.request} would have thrown, for a request that has waited. */
+  readonly onError: (thrown: unknown) => void;
 }
 
 /** Kind of method that each kind of request expects. */
@@ -97,11 +102,12 @@ export class Dispatcher {
   readonly #streams = new Map<number, ActiveStream>();
   readonly #requestStreams: IncomingRequestStreams;
   readonly #limiter: ConnectionLimiter;
+  readonly #waiting: WaitingRequests;
   /** Handlers that have not settled, including those of cancelled requests. */
   #callCount = 0;
   #streamCount = 0;
 
-  constructor({ scope, visitor, responses, connection, whenWritable }: DispatcherOptions) {
+  constructor({ scope, visitor, responses, connection, whenWritable, onError }: DispatcherOptions) {
     this.#visitor = visitor;
     this.#scope = scope;
     this.#responses = responses;
@@ -110,27 +116,42 @@ export class Dispatcher {
     this.#limiter = new ConnectionLimiter(scope, connection.id, visitor.caller?.account);
     this.#requestStreams = new IncomingRequestStreams(this.#limiter, responses);
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
+    this.#waiting = new WaitingRequests({
+      scope,
+      limiter: this.#limiter,
+      start: (frame) => {
+        try {
+          this.request(frame, true);
+        } catch (thrown) {
+          onError(thrown);
+        }
+        this.#maybeIdle();
+      },
+      refuse: (frame, error) => {
+        if (frame.kind !== 'send') responses.refuse(frame.requestId, error);
+        this.#maybeIdle();
+      },
+    });
   }
 
   /** Whether no request is pending. */
   get isIdle(): boolean {
-    return this.#calls.size === 0 && this.#streams.size === 0;
+    return this.#calls.size === 0 && this.#streams.size === 0 && this.#waiting.size === 0;
   }
 
-  /** Handles a request. Only throws MalformedBytes, if the client violates the protocol. */
-  request(frame: RequestFrame): void {
+  /**
+   * Handles a request, now or in its turn. Only throws MalformedBytes, if the client violates the protocol.
+   *
+   * @param hasTurn Whether the scheduler is running the caller, so that the request must not wait again.
+   */
+  request(frame: RequestFrame, hasTurn: boolean): void {
+    const { registry, scheduler } = this.#scope;
     try {
       if (this.#scope.isDraining) throw new DecoraftError('Unavailable', SHUTTING_DOWN);
-      switch (frame.kind) {
-        case 'call':
-          return this.#call(frame);
-        case 'open':
-        case 'gather':
-        case 'converse':
-          return this.#open(frame);
-        case 'send':
-          return this.#send(frame);
-      }
+      const registered = registry.resolve(frame.service, frame.method);
+      if (hasTurn || registered.bare.scheduling === 'none') this.#start(frame, registered);
+      else if (scheduler.mayRunNow(frame.service)) scheduler.runNow(() => this.#start(frame, registered));
+      else this.#waiting.add(frame);
     } catch (thrown) {
       if (thrown instanceof MalformedBytes) throw thrown;
       if (!(thrown instanceof DecoraftError || thrown instanceof InvalidCall)) throw thrown;
@@ -141,22 +162,26 @@ export class Dispatcher {
   }
 
   grant(requestId: number, bytes: number): void {
+    this.#waiting.endWait(requestId);
     this.#streams.get(requestId)?.stream?.grant(bytes);
   }
 
   /** Throws MalformedBytes if the request does not expect the item. */
   item(requestId: number, payload: Uint8Array): void {
+    this.#waiting.endWait(requestId);
     const reason = this.#requestStreams.item(requestId, payload);
     if (reason) this.#fail(requestId, reason);
   }
 
   /** Ends the caller's items. */
   endItems(requestId: number): void {
+    this.#waiting.endWait(requestId);
     this.#requestStreams.end(requestId);
   }
 
   /** Cancels a request. Ignored if the response has already been sent. */
   cancel(requestId: number): void {
+    this.#waiting.remove(requestId);
     this.#requestStreams.cancel(requestId);
     this.#drop(requestId, new DecoraftError('Cancelled', 'the caller cancelled'));
   }
@@ -180,12 +205,18 @@ export class Dispatcher {
   stop(reason: DecoraftError): void {
     this.#deadlines.stop();
     this.#requestStreams.clear();
+    this.#waiting.removeCalls();
     for (const requestId of [...this.#calls.keys(), ...this.#streams.keys()]) this.#drop(requestId, reason);
   }
 
-  #call(frame: RequestFrame): void {
+  #start(frame: RequestFrame, registered: RegisteredMethod): void {
+    if (frame.kind === 'call') this.#call(frame, registered);
+    else if (frame.kind === 'send') this.#send(frame, registered);
+    else this.#open(frame, registered);
+  }
+
+  #call(frame: RequestFrame, registered: RegisteredMethod): void {
     const { requestId, payload } = frame;
-    const registered = this.#scope.registry.resolve(frame.service, frame.method);
     const { fullName } = registered;
     const method = this.#selectMethod(registered);
     if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
@@ -212,6 +243,11 @@ export class Dispatcher {
     this.#calls.set(requestId, { call, fullName });
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
+    if (runsApplicationCode(registered)) {
+      // The calls of users never wait for the window of a service, so they must not fill it.
+      const hasWindow = !registered.bare.scheduling && !this.#visitor.caller?.account;
+      this.#scope.scheduler.followMicrotasks(Promise.resolve(result), hasWindow ? frame.service : undefined);
+    }
     // The closures live as long as the handler: they capture the number of bytes, not the payload itself.
     Promise.resolve(result).then(
       (reply) => this.#settle(requestId, call, release, () => responses.reply(requestId, reply, fullName)),
@@ -220,9 +256,8 @@ export class Dispatcher {
     );
   }
 
-  #open(frame: RequestFrame): void {
+  #open(frame: RequestFrame, registered: RegisteredMethod): void {
     const { requestId, service } = frame;
-    const registered = this.#scope.registry.resolve(service, frame.method);
     const { fullName } = registered;
     const method = this.#selectMethod(registered);
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
@@ -245,6 +280,7 @@ export class Dispatcher {
     this.#streamCount += 1;
     this.#deadlines.note(call.deadlineMs);
     void this.#callHandler(registered, call, () => this.#run(frame, open, method, release));
+    if (runsApplicationCode(registered)) this.#scope.scheduler.followMicrotasks();
   }
 
   async #run(
@@ -260,6 +296,7 @@ export class Dispatcher {
         frame,
         open,
         method,
+        scheduler: this.#scope.scheduler,
         responses: this.#getResponses(call),
         whenWritable: () => this.#whenReady(call),
         isPending: () => this.#streams.get(requestId) === open,
@@ -304,8 +341,7 @@ export class Dispatcher {
     return pass.isActing ? this.#responses.forUser(pass.account) : this.#responses;
   }
 
-  #send(frame: RequestFrame): void {
-    const registered = this.#scope.registry.resolve(frame.service, frame.method);
+  #send(frame: RequestFrame, registered: RegisteredMethod): void {
     const { method, fullName } = registered;
     if (method.kind !== 'one-way') throw createWrongKindError('one-way', method.kind, fullName);
     const call = this.#createContext(frame, registered);
@@ -537,6 +573,11 @@ export class ConnectionLimiter {
   release(bytes: number): void {
     this.#limiter.release(this.#client, bytes);
   }
+}
+
+/** Whether a handler or an interceptor of the application may continue after an `await`. */
+function runsApplicationCode({ bare, method }: RegisteredMethod): boolean {
+  return bare.scheduling === undefined || (bare.scheduling === 'start' && method !== bare);
 }
 
 /** Throws `Overloaded` if a connection has too many requests of this kind. */

@@ -6,6 +6,7 @@
  * 1. `rpc-server.ts`: listens, accepts connections, shuts down.
  * 2. `connection.ts`: hello, frames, backpressure and keep-alive of one connection.
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
+ *    On a busy server, requests wait in `waiting-requests.ts` for their turn in `../work-scheduler.ts`.
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
  * 6. `http-routes.ts`, `http-exchange.ts`: plain HTTP on the same port.

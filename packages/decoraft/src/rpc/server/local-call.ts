@@ -9,6 +9,7 @@ import {
   withTimeout,
 } from '../../base/index.js';
 import { type CallContext, type InputMeter, methodId } from '../service.js';
+import type { WorkScheduler } from '../work-scheduler.js';
 import type { ServiceRegistry } from './service-registry.js';
 
 export interface LocalCall {
@@ -25,6 +26,7 @@ export interface LocalCall {
 interface LocalScope {
   readonly clock: Clock;
   readonly registry: ServiceRegistry;
+  readonly scheduler: WorkScheduler;
   readonly handlerWrapper: (<Result>(handle: () => Result) => Result) | undefined;
 }
 
@@ -36,7 +38,7 @@ const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), rel
  * `DeadlineExceeded`; with the reason of the signal; and with `Unimplemented` or `Overloaded` if it has not run.
  */
 export async function callLocally(
-  { clock, handlerWrapper, registry }: LocalScope,
+  { clock, handlerWrapper, registry, scheduler }: LocalScope,
   call: LocalCall,
 ): Promise<Uint8Array> {
   const { idempotencyKey, payload, principal, signal, timeoutMs } = call;
@@ -73,9 +75,15 @@ export async function callLocally(
       duration?.record(clock.monotonicMs() - startedMs);
     }
   };
-  const result = readsContext
-    ? runWithoutContext(() => CALL_METADATA.run(NO_METADATA, () => handlerWrapper?.(handle) ?? handle()))
-    : handle();
+  const start = (): Promise<Uint8Array> => {
+    ended.signal.throwIfAborted();
+    const running = readsContext
+      ? runWithoutContext(() => CALL_METADATA.run(NO_METADATA, () => handlerWrapper?.(handle) ?? handle()))
+      : handle();
+    scheduler.followMicrotasks(running);
+    return running;
+  };
+  const result = Promise.resolve(scheduler.run('local calls', principal.id, start));
   const createError = () =>
     new DecoraftError('DeadlineExceeded', `${fullName} did not respond within ${timeoutMs} ms`);
   try {

@@ -1,4 +1,5 @@
 import {
+  afterEventLoopTurn,
   type Clock,
   createDeferred,
   createSafeLogger,
@@ -32,6 +33,7 @@ import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Method, Service } from '../service.js';
 import { encodeValue } from '../values.js';
 import { webSocketDialer } from '../websocket-dialer.js';
+import { WorkScheduler } from '../work-scheduler.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
 import type { ApiHandler } from './http-exchange.js';
@@ -82,6 +84,12 @@ export interface RpcServerOptions extends SecurityOptions {
   /** By default nothing is logged. */
   readonly logger?: Logger | undefined;
   readonly clock?: Clock | undefined;
+  /**
+   * Like `setImmediate`, which is the default.
+   *
+   * @internal
+   */
+  readonly soon?: ((callback: () => void) => void) | undefined;
 }
 
 /** Measures of a server since its start. */
@@ -182,6 +190,7 @@ export class RpcServer {
         maxClientCount: limits.maxServerCalls,
         maxClientBytes: limits.maxInFlightBytes,
       }),
+      scheduler: new WorkScheduler(clock, options.soon ?? afterEventLoopTurn),
       clock,
       logger,
       get isDraining() {
@@ -245,6 +254,11 @@ export class RpcServer {
    */
   toPseudonym(name: string): string {
     return this.#security.toPseudonym(name);
+  }
+
+  /** @internal */
+  get scheduler(): WorkScheduler {
+    return this.#scope.scheduler;
   }
 
   get limits(): RpcLimits {

@@ -1,10 +1,15 @@
-import { DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
+import { captureContext, DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
 import type { RequestFrame } from '../frames.js';
 import type { Method } from '../service.js';
 import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js';
+import type { WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { ConnectionLimiter, IncomingCall } from './dispatcher.js';
 import type { ServiceLimiter } from './service-registry.js';
+
+/** The kind of work for the scheduler. */
+const STREAM_ITEMS = 'items of streams';
+const END: IteratorResult<Uint8Array> = { done: true, value: undefined };
 
 /** Connects the items of a caller to their connection. */
 export interface IncomingRequestStreamPort {
@@ -142,6 +147,7 @@ export interface StreamRunOptions {
   readonly frame: RequestFrame;
   readonly open: ActiveStream;
   readonly method: StreamingMethod;
+  readonly scheduler: WorkScheduler;
   readonly responses: ResponseWriter;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
@@ -160,18 +166,19 @@ export async function runStream(options: StreamRunOptions): Promise<void> {
     case 'stream':
       return respondWithStream(options, () => method.handle(payload, open.call));
     case 'bidirectional-stream':
-      return respondWithStream(options, () => method.handle(payload, getPayloads(open), open.call));
+      return respondWithStream(options, () => method.handle(payload, readInTurns(options), open.call));
     case 'client-stream':
-      return respondOnce(options, () => method.handle(payload, getPayloads(open), open.call));
+      return respondOnce(options, () => method.handle(payload, readInTurns(options), open.call));
     default:
       return unreachable(method);
   }
 }
 
 function respondWithStream(
-  { frame, open, responses, whenWritable }: StreamRunOptions,
+  options: StreamRunOptions,
   handle: () => AsyncIterable<Uint8Array>,
 ): Promise<void> {
+  const { frame, method, open, responses, whenWritable } = options;
   const { creditBytes, requestId } = frame;
   open.stream = new ResponseStream(creditBytes, {
     item: (item) => responses.send('item', requestId, item),
@@ -179,7 +186,44 @@ function respondWithStream(
     fail: (thrown) => responses.fail(requestId, thrown, open.fullName),
     whenWritable,
   });
-  return open.stream.run(handle);
+  return open.stream.run(method.scheduling ? handle : () => produceInTurns(handle(), options));
+}
+
+/** Requests each item in a turn of the connection. A generator would otherwise compute a whole window at once. */
+function produceInTurns(
+  items: AsyncIterable<Uint8Array>,
+  { isPending, open, scheduler }: StreamRunOptions,
+): AsyncIterableIterator<Uint8Array> {
+  const iterator = items[Symbol.asyncIterator]();
+  const runInContext = captureContext();
+  const produce = () => {
+    if (!isPending()) return END;
+    const result = Promise.resolve(runInContext(() => iterator.next()));
+    scheduler.followMicrotasks(result);
+    return result;
+  };
+  return {
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+    next: () => Promise.resolve(scheduler.run(STREAM_ITEMS, open.call.connection, produce)),
+    return: async () => iterator.return?.() ?? END,
+  };
+}
+
+/** Passes each item of the caller to the handler in a turn of the connection. */
+function readInTurns({ method, open, scheduler }: StreamRunOptions): AsyncIterable<Uint8Array> {
+  if (method.scheduling) return getPayloads(open);
+  const iterator = getPayloads(open)[Symbol.asyncIterator]();
+  const inTurns: AsyncIterator<Uint8Array> = {
+    async next() {
+      const result = await iterator.next();
+      await scheduler.run(STREAM_ITEMS, open.call.connection, () => scheduler.followMicrotasks());
+      return result;
+    },
+    return: async () => iterator.return?.() ?? END,
+  };
+  return { [Symbol.asyncIterator]: () => inTurns };
 }
 
 async function respondOnce(

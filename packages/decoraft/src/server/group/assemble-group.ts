@@ -29,7 +29,6 @@ import {
   type RaftNodeOptions,
   resolveSettings,
   Volume,
-  ReadScheduler,
 } from '../../host/index.js';
 import { localProject } from '../../project/index.js';
 import {
@@ -67,7 +66,6 @@ const LARGE_ENTITY =
 const LARGE_MACHINE =
   'a machine has more than 32 MB in the heap, which every snapshot and restart must process; keep data that grows in a table()';
 
-const readsByServer = new WeakMap<object, ReadScheduler>();
 const volumeByServer = new WeakMap<object, Volume>();
 
 interface GroupOptions extends RaftServiceOptions {
@@ -228,12 +226,10 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   const { clock = systemClock, random = secureRandom, soon = afterEventLoopTurn } = options;
   const logger = createSafeLogger(options.logger ?? stderrLogger());
   const ownLogger = createChildLogger(logger, { node, group });
-  const reads = readsByServer.get(server) ?? new ReadScheduler(clock, soon);
-  readsByServer.set(server, reads);
   return {
     clock,
     random,
-    reads,
+    scheduler: server.scheduler,
     logger: ownLogger,
     heap: processHeap,
     memory: processMemory,

@@ -33,6 +33,7 @@ import {
   type Method,
   openChannel,
   serviceId,
+  toUrgentService,
 } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 
@@ -98,7 +99,7 @@ export class SharedPeerLinks {
     this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, limits, transport, onSilent });
     this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
     this.pacer = new ElectionPacer(clock);
-    server.register(PEER_SERVICE_NAME, { methods: this.#methods(), ignoresContext: true });
+    server.register(PEER_SERVICE_NAME, toUrgentService({ methods: this.#methods(), ignoresContext: true }));
   }
 
   /**

@@ -4,7 +4,7 @@ import { Dashboards } from '../../dashboard/server.js';
 import type { HttpHandlers } from '../../http/index.js';
 import type { PlacementOverview } from '../../placement/index.js';
 import { API_PATH, DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
-import type { Service } from '../../rpc/index.js';
+import { type Service, toUrgentService } from '../../rpc/index.js';
 import { RpcServer } from '../../rpc/server/index.js';
 import {
   Health,
@@ -70,7 +70,7 @@ export function addHealth({ clock, groups = () => [], server }: StandardServices
     statusOf: (service) => getStatus(service, server, [...groups()]),
     ...(clock && { clock }),
   });
-  server.register(HEALTH_SERVICE, health);
+  server.register(HEALTH_SERVICE, toUrgentService(health));
   return health;
 }
 
@@ -270,7 +270,7 @@ async function startOrJoin(raft: RaftService, { join, peers }: NodeDescription):
   return raft.join(seeds, options);
 }
 
-function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {
+function createServer(node: NodeDescription, { clock, listener, logger, soon }: NodePorts): RpcServer {
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
   const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls } = node;
@@ -285,6 +285,7 @@ function createServer(node: NodeDescription, { clock, listener, logger }: NodePo
     listener,
     logger,
     origins,
+    soon,
   });
 }
 

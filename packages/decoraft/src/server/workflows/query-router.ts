@@ -51,8 +51,10 @@ export class QueryRouter {
     for (;;) {
       // Always waits once, because the caller may be in the middle of a scan.
       await whenReady();
-      const { reads } = this.#host.ports;
-      const reply = await reads.run(this, () => (whenReady() ? undefined : this.#read(query, account)));
+      const { scheduler } = this.#host.ports;
+      const reply = await scheduler.run('query steps', query.principal?.id, () =>
+        whenReady() ? undefined : this.#read(query, account),
+      );
       if (reply) return reply;
     }
   }

@@ -41,6 +41,7 @@ export class CallChecker {
    * Checks every call of a proposal.
    *
    * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
+   * @param isLate Called before each command but the first. If it returns true, the result omits the remaining ones.
    * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
    * @throws DecoraftError Like {@link check}.
    */
@@ -48,6 +49,7 @@ export class CallChecker {
     proposal: Proposal,
     checkAccess?: CheckAccess,
     onRejected?: (call: Call, thrown: unknown) => void,
+    isLate?: () => boolean,
   ): Proposal {
     if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return proposal;
     const { sequence, session } = proposal.origin;
@@ -63,8 +65,12 @@ export class CallChecker {
     };
     if (proposal.kind === 'subscribe') return check('sub', proposal, false);
     checkSequence(sequence + (proposal.calls.length - 1));
-    const calls = proposal.calls.map((call, at) => check('cmd', call, sequence + at <= lastApplied));
-    return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
+    const calls: Call[] = [];
+    for (const call of proposal.calls) {
+      if (calls.length > 0 && isLate?.()) break;
+      calls.push(check('cmd', call, sequence + calls.length <= lastApplied));
+    }
+    return proposal.calls.every((call, at) => call === calls[at]) ? proposal : { ...proposal, calls };
   }
 
   /**

@@ -1,0 +1,54 @@
+import { type Clock, DecoraftError, Semaphore } from '../base/index.js';
+import { createNoTimeError } from '../rpc/index.js';
+import type { ApiRequest } from '../rpc/server/index.js';
+
+const MIN_CALLS = 8;
+const FIRST_CALLS = 32;
+/** A full window grows with each call that is faster than this. It shrinks with each other call. */
+const TARGET_MS = 400;
+/** Shorter than other waits, because the call may wait again inside the client. */
+const MAX_WAIT_MS = 500;
+
+/** Created once, because a stack trace costs more than all the rest of a refusal. */
+const NO_TIME = createNoTimeError('this request');
+
+/** The group of a machine. It has no such property if this node has no replica. */
+export interface LedGroup {
+  readonly leader?: string | undefined;
+}
+
+/**
+ * Limits the HTTP requests of one caller for one operation that are inside its client. That client would queue and
+ * repeat each call until its own deadline. An HTTP request names no deadline, so an overloaded node would then work
+ * only for callers that have already left.
+ */
+export class CallWindow {
+  readonly #clock: Clock;
+  readonly #slots = new Semaphore(FIRST_CALLS);
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Rejects with `Overloaded` or `Cancelled` if the call has not started. */
+  async run<Result>(request: ApiRequest, group: LedGroup, call: () => Promise<Result>): Promise<Result> {
+    const clock = this.#clock;
+    const slots = this.#slots;
+    const { leader } = group;
+    if (!slots.tryTake() && !(await slots.take(clock, MAX_WAIT_MS, request.ended))) {
+      if (request.ended.aborted) throw new DecoraftError('Cancelled', 'the client has disconnected');
+      // An election is not an overload, so the client may wait for its end.
+      const hadElection = 'leader' in group && (leader === undefined || group.leader !== leader);
+      if (hadElection) return call();
+      throw NO_TIME;
+    }
+    const startMs = clock.monotonicMs();
+    try {
+      return await call();
+    } finally {
+      if (clock.monotonicMs() - startMs > TARGET_MS) slots.limit = Math.max(MIN_CALLS, slots.limit - 1);
+      else if (slots.isFull) slots.limit += 1;
+      slots.release();
+    }
+  }
+}
