@@ -39,6 +39,7 @@ const scripts = {
   'drill:bad-release': ['npx tsx --tsconfig test/tsconfig.json test/drill/bad-release.ts'],
   'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/drill/disk.ts'],
   'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
+  'drill:overload': ['npx tsx --tsconfig test/tsconfig.json test/drill/overload.ts'],
   'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/drill/transfers.ts'],
 };
 

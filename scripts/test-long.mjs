@@ -24,6 +24,7 @@ const PARTS = {
     'npm run drill:checkouts',
     'npm run drill:disk',
     'npm run drill:grow',
+    'npm run drill:overload',
     'npm run drill:transfers',
   ],
   stacks: ['npm run stacks'],
