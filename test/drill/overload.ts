@@ -53,8 +53,9 @@ const KINDS: Readonly<Record<string, (target: Target) => Promise<unknown>>> = {
   schema: ({ client }) => client.command(toCall('check', [workMs]), { timeoutMs }),
   query: (target) => query(target, CONSISTENCIES[target.at % CONSISTENCIES.length]!),
   ...Object.fromEntries(CONSISTENCIES.map((level) => [level, (target: Target) => query(target, level)])),
+  // Only the leader serves a lease. This process could not decode the pages of three nodes.
   index: ({ client }) =>
-    PurchaseClient.entities(client, 'purchases', { timeoutMs }).byStatus({ limit: PAGE_ROWS }),
+    PurchaseClient.entities(client, 'purchases', { consistency: 'lease', timeoutMs }).byStatus({ limit: PAGE_ROWS }),
   live: ({ client }) => awaitFirstValue(client.live(toCall('read', [workMs, Math.random()]))),
   service: ({ client }) => client.service('work').call('compute', [workMs], { timeoutMs }),
   'service-await': ({ client }) => client.service('work').call('computeAfterAwait', [workMs], { timeoutMs }),
