@@ -244,8 +244,8 @@ export class Dispatcher {
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
     if (runsApplicationCode(registered)) {
-      // The calls of users never wait for the window of a service, so they must not fill it.
-      const hasWindow = !registered.bare.scheduling && !this.#visitor.caller?.account;
+      // Users have quotas instead. Calls that wait for the quota of one user must not hold back other callers.
+      const hasWindow = !registered.bare.scheduling && !call.pass.account;
       this.#scope.scheduler.followMicrotasks(Promise.resolve(result), hasWindow ? frame.service : undefined);
     }
     // The closures live as long as the handler: they capture the number of bytes, not the payload itself.
