@@ -101,10 +101,10 @@ export function afterEventLoopTurn(callback: () => void): void {
   });
 }
 
-/** Calls `callback` when no microtask is left, before any I/O. In a browser, only after those queued so far. */
-export function afterMicrotasks(callback: () => void): void {
+/** Calls `task` when no microtask is left, before any I/O. In a browser, only after those queued so far. */
+export function afterMicrotasks(task: () => void): void {
   // A tick that a microtask schedules runs after all microtasks.
-  void Promise.resolve().then(() => (nextTick || queueMicrotask)(callback));
+  void Promise.resolve().then(() => (nextTick || queueMicrotask)(task));
 }
 
 /** Like {@link afterEventLoopTurn}, but the output of the turn's last callback still leaves in that turn. */
