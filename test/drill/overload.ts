@@ -53,9 +53,11 @@ const KINDS: Readonly<Record<string, (target: Target) => Promise<unknown>>> = {
   schema: ({ client }) => client.command(toCall('check', [workMs]), { timeoutMs }),
   query: (target) => query(target, CONSISTENCIES[target.at % CONSISTENCIES.length]!),
   ...Object.fromEntries(CONSISTENCIES.map((level) => [level, (target: Target) => query(target, level)])),
-  // Only the leader serves a lease. This process could not decode the pages of three nodes.
+  // Only the leader serves a lease. Even its pages keep this process fully busy, which limits the rate.
   index: ({ client }) =>
-    PurchaseClient.entities(client, 'purchases', { consistency: 'lease', timeoutMs }).byStatus({ limit: PAGE_ROWS }),
+    PurchaseClient.entities(client, 'purchases', { consistency: 'lease', timeoutMs }).byStatus({
+      limit: PAGE_ROWS,
+    }),
   live: ({ client }) => awaitFirstValue(client.live(toCall('read', [workMs, Math.random()]))),
   service: ({ client }) => client.service('work').call('compute', [workMs], { timeoutMs }),
   'service-await': ({ client }) => client.service('work').call('computeAfterAwait', [workMs], { timeoutMs }),
@@ -114,14 +116,16 @@ async function overload(call: () => Promise<unknown>, light: Cluster) {
       failures[code ?? message] = (failures[code ?? message] ?? 0) + 1;
     }
   });
+  // If this process is busy, the offer ends late.
+  const offering = pause(1_000 * seconds);
   const [writes, afterMs] = await Promise.all([
     probe(
       () => light.command(toCall('write', [0], 'light')),
       AbortSignal.timeout(1_000 * seconds),
       () => 100,
     ),
-    pause(1_000 * seconds + RECOVERY_MS).then(() => measureLatencyMs(call)),
-    pace.whileRunning(() => pause(1_000 * seconds)),
+    offering.then(() => pause(RECOVERY_MS)).then(() => measureLatencyMs(call)),
+    pace.whileRunning(() => offering),
   ]);
   const { failed: lightFailed, slowestMs: lightSlowestMs } = summarize(writes);
   const best = bestPerSecond * seconds;
