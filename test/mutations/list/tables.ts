@@ -154,8 +154,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'cache: a read from before a write is cached after it',
     file: 'packages/decoraft/src/rows/row-cache.ts',
-    find: 'this.budget.finishAdditions();\n    const page',
-    replace: 'const page',
+    find: 'this.budget.finishAdditions();\n    const hasRoom',
+    replace: 'const hasRoom',
     test: 'packages/decoraft/test/rows/row-cache.test.ts',
   },
   {

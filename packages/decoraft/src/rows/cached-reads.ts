@@ -15,10 +15,10 @@ export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
     page.uses += 1;
     return page.get(key);
   }
-  const value = store.getUncached(key);
+  const value = store.read(key);
   const row = value && new CachedRow(key, value);
   // A missing key is not cached: most are about to be inserted, and the engine's filters find them missing quickly.
-  if (row) cache.offer({ from: key, to: `${key}\0` }, [row]);
+  if (row) cache.offerSingle(row);
   return row;
 }
 

@@ -86,7 +86,8 @@ export class Layer {
       if ((bytes += weigh(key, value)) >= BATCH_BYTES) break;
     }
     if (!database.write(batch)) return false;
-    if (batch.length === this.#changes.size) this.#sorted = undefined;
+    // Sorting a small rest again costs less than deleting the batch.
+    if (2 * batch.length >= this.#changes.size) this.#sorted = undefined;
     for (const [key] of batch) {
       this.#changes.delete(key);
       this.#sorted?.delete(key);

@@ -8,6 +8,9 @@
  * from b through f: c = 1, f = 2        only x: x = 7
  * ```
  *
+ * The pages of scans are in a tree. Those of single keys are in a hash table, which is several times as fast, and which
+ * scans ignore. So a row may be in two pages.
+ *
  * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
  * also goes to the write buffer, so any page can be dropped at any time.
  */
@@ -22,6 +25,8 @@ const ROW_BYTES = 128;
 const PAGE_BYTES = 320;
 /** A larger page is divided, so that a hot row keeps few others in memory. */
 const MAX_PAGE_BYTES = 32 * 2 ** 10;
+/** A Map cannot grow beyond twice this size. */
+const MAX_SINGLES = 2 ** 23;
 /** Values up to this size are kept as strings. A typed array would add about 200 bytes, and work for each collection. */
 const MAX_STRING_BYTES = 1_024;
 
@@ -150,8 +155,9 @@ export class Page extends CacheItem {
 
 export class RowCache {
   readonly budget: CacheBudget;
-  /** By their `from`. Pages do not overlap. */
+  /** The pages of scans, by their `from`. They do not overlap. */
   readonly #pages = createSortedMap<Page>();
+  readonly #singles = new Map<RowKey, Page>();
 
   constructor(budget: CacheBudget) {
     this.budget = budget;
@@ -159,28 +165,48 @@ export class RowCache {
 
   /** Returns the page whose range has a key. */
   find(key: RowKey): Page | undefined {
+    return this.#singles.get(key) ?? this.#findScanned(key);
+  }
+
+  #findScanned(key: RowKey): Page | undefined {
     const page = this.#pages.getPairOrNextLower(key)?.[1];
     return page && key < page.to ? page : undefined;
   }
 
   /** Returns the page in which a scan begins. */
   findFirst({ from, isReversed, to }: RowRange): Page | undefined {
-    if (!isReversed) return this.find(from);
+    if (!isReversed) return this.#findScanned(from);
     const page = this.#pages.nextLowerPair(to)?.[1];
     return page && to <= page.to ? page : undefined;
   }
 
-  /** Keeps the result of a read, if there is room. @param rows All rows of the range, in ascending order. */
+  /** Keeps the result of a scan, if there is room. @param rows All rows of the range, in ascending order. */
   offer(range: RowRange, rows: readonly CachedRow[]): void {
     this.budget.addLater(PAGE_BYTES + weighRows(rows), () => this.#fill(range, rows));
+  }
+
+  /** The same for the read of one key. */
+  offerSingle(row: CachedRow): void {
+    const key = row.fullKey;
+    this.budget.addLater(PAGE_BYTES + row.bytes, () => {
+      if (this.#singles.has(key) || this.#singles.size >= MAX_SINGLES) return;
+      const page = new Page(this, { from: key, to: `${key}\0` }, [row]);
+      this.#singles.set(key, page);
+      this.budget.add(page);
+    });
   }
 
   /** Must be called for each write. @param value `undefined` for a deletion. */
   update(key: RowKey, value: Uint8Array | undefined): void {
     this.budget.finishAdditions();
-    const page = this.find(key);
+    const hasRoom = this.budget.hasRoom(value?.length ?? 0);
+    const single = this.#singles.get(key);
+    if (single && value && hasRoom) single.set(key, value);
+    else if (single) this.drop(single);
+
+    const page = this.#findScanned(key);
     if (!page) return;
-    if (!this.budget.hasRoom(value?.length ?? 0)) return this.drop(page);
+    if (!hasRoom) return this.drop(page);
     const { length } = page.rows;
     page.set(key, value);
     if (page.bytes <= MAX_PAGE_BYTES || page.rows.length <= length) return;
@@ -189,20 +215,22 @@ export class RowCache {
   }
 
   drop(page: Page): void {
-    this.#pages.delete(page.from);
+    if (this.#singles.get(page.from) === page) this.#singles.delete(page.from);
+    else this.#pages.delete(page.from);
     this.budget.delete(page);
   }
 
   clear(): void {
     this.budget.finishAdditions();
-    for (const page of this.#pages.valuesArray()) this.budget.delete(page);
+    for (const page of [...this.#pages.values(), ...this.#singles.values()]) this.budget.delete(page);
     this.#pages.clear();
+    this.#singles.clear();
   }
 
   /** The pages at both ends of the range stay. Those within it are replaced, so that small pages merge. */
   #fill(range: RowRange, rows: readonly CachedRow[]): void {
-    const from = this.find(range.from)?.to ?? range.from;
-    const to = this.find(range.to)?.from ?? range.to;
+    const from = this.#findScanned(range.from)?.to ?? range.from;
+    const to = this.#findScanned(range.to)?.from ?? range.to;
     if (from >= to) return;
     for (const [, page] of this.#pages.getRange(from, to, false)) this.drop(page);
     this.#addPages({ from, to }, rows.slice(countBefore(rows, from), countBefore(rows, to)));

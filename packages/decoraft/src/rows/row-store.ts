@@ -54,8 +54,7 @@ export class RowStore {
 
   get(key: RowKey): Uint8Array | undefined {
     this.#findDeferring(key)?.deferred.get(key)!.save();
-    const page = this.cache.find(key);
-    return page ? page.get(key)?.value : this.getUncached(key);
+    return this.read(key);
   }
 
   /** Deletes the row if there is no value. */
@@ -158,7 +157,7 @@ export class RowStore {
   }
 
   /** Like {@link get}, for a row that is not deferred. */
-  getUncached(key: RowKey): Uint8Array | undefined {
+  read(key: RowKey): Uint8Array | undefined {
     for (let at = this.#layers.length - 1; at >= 0; at--) {
       const value = this.#layers[at]!.get(key);
       if (value !== undefined) return value ?? undefined;

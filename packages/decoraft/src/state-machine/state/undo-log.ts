@@ -527,6 +527,19 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     return Reflect.deleteProperty(target, key);
   }
 
+  /** Like `Array.prototype.findIndex`, and also returns the element. */
+  search(test: unknown, receiver: unknown): { readonly at: number; readonly item: unknown } {
+    const { log, proxy, target } = this;
+    // Throws the usual error.
+    if (typeof test !== 'function') [].find(test as never);
+    log.observer?.read(target, ALL_KEYS);
+    for (let at = 0, { length } = target; at < length; at++) {
+      const item = log.wrap(target[at], this, at);
+      if (Reflect.apply(test as () => unknown, receiver, [item, at, proxy])) return { at, item };
+    }
+    return { at: -1, item: undefined };
+  }
+
   splice(start: number, count: number, items: readonly unknown[]): unknown[] {
     const { log, target } = this;
     log.observer?.write(target, ALL_KEYS);
@@ -592,6 +605,8 @@ const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
       args.length === 1 ? Infinity : (args[1] as number),
       args.slice(2),
     ),
+  find: (self, test, receiver) => self.search(test, receiver).item,
+  findIndex: (self, test, receiver) => self.search(test, receiver).at,
   includes: ({ log, target }, item, from) => target.includes(log.find(item), from as number),
   indexOf: ({ log, target }, item, from) => target.indexOf(log.find(item), from as number),
 });

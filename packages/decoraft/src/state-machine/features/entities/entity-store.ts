@@ -38,7 +38,7 @@ import { EntityCache } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
-import { EntityRows, NOT_INDEXED } from './rows.js';
+import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
 import type { Usage } from '../../replica/common/shortage.js';
 import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
 
@@ -624,7 +624,7 @@ export class EntityStore {
     const { header, indexed, key } = entity;
     entity.unsaved ??= this.#rows.defer(key, entity);
     this.#rows.updateIndexes(key, indexed, header);
-    entity.indexed = { ...header };
+    entity.indexed = toIndexed(header);
   }
 
   noteSaved(key: string, bytes: number): void {

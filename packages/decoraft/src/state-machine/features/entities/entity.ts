@@ -24,8 +24,8 @@ import { findDeclaredOwner } from '../../replica/timers/attribution.js';
 import { bindEvents } from '../../replica/calls/run-command.js';
 import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
-import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
-import { type Indexed, NOT_INDEXED } from './rows.js';
+import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer, NONE } from './record.js';
+import { type Indexed, toIndexed } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
 import { findRealm, runPure } from '../../realm/realm.js';
@@ -74,22 +74,22 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     this.#store = store;
     this.key = key;
     this.header = stored?.header ?? {
-      timers: NOT_INDEXED.timers,
-      sessions: NOT_INDEXED.sessions,
+      timers: NONE,
+      sessions: NONE,
       version: 0,
       changedAt: 0,
       failedBehaviour: 0,
       hadFault: false,
       nextTimer: 1 as TimerId,
-      endedSessions: [],
-      deletedFields: [],
+      endedSessions: NONE,
+      deletedFields: NONE,
       meter: undefined,
       owner: undefined,
-      entries: NOT_INDEXED.entries,
+      entries: NONE,
     };
     this.state = stored?.state;
     this.exists = stored !== undefined;
-    this.indexed = { ...this.header };
+    this.indexed = toIndexed(this.header);
   }
 
   /** Whether code of its class runs when this awake entity sleeps or wakes, and could refuse its fields. */

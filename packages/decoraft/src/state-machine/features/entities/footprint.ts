@@ -2,8 +2,10 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { measureBytes } from '../../state/memory.js';
 import type { EntityHeader } from './record.js';
 
-/** The heap of an empty entity: its instance, events and bookkeeping. */
+/** The heap of an empty entity: its instance and its bookkeeping. */
 const OVERHEAD_BYTES = 1_024;
+/** The field of a table, with its accessors. The rows are counted elsewhere. */
+const TABLE_BYTES = 896;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
 const ENTRY_BYTES = 384;
@@ -42,7 +44,8 @@ export class Footprint {
   estimate({ header, machine, state }: Measured): number {
     if (this.#addedBytes > this.#measuredBytes) {
       this.#addedBytes = 0;
-      this.#measuredBytes = OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) : 0);
+      this.#measuredBytes =
+        OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) + TABLE_BYTES * machine.tables.length : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
     const stateBytes = state?.buffer.byteLength ?? 0;

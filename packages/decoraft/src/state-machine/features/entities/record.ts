@@ -58,6 +58,9 @@ export interface EntityRecord {
 
 const FORMAT = 8;
 
+/** Most lists of most headers are empty. */
+export const NONE: readonly never[] = [];
+
 /** The flags of a record. Only the first is set before version 7 of the semantics. */
 const HAS_METER = 1;
 const HAS_OWNER = 2;
@@ -66,7 +69,7 @@ const HAS_OTHER_CALLERS = 8;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
-  const writer = new ByteWriter(state.length + 48)
+  const writer = new ByteWriter(state.length + 64 + 128 * header.entries.length)
     .u8(FORMAT)
     .u32(version)
     .u53(header.changedAt)
@@ -92,10 +95,10 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
   if (format !== FORMAT) throw new DecoraftError('Corrupted', `an entity has the unknown format ${format}`);
-  const readList = <Item>(read: () => Item): Item[] => {
+  const readList = <Item>(read: () => Item): readonly Item[] => {
     const items: Item[] = [];
     for (let left = reader.u32(); left > 0; left--) items.push(read());
-    return items;
+    return items.length > 0 ? items : NONE;
   };
   const header = {
     version: reader.u32(),

@@ -47,6 +47,10 @@ export const NOT_INDEXED: Indexed = {
   timers: [],
 };
 
+export function toIndexed({ entries, failedBehaviour, meter, sessions, timers }: EntityHeader): Indexed {
+  return { entries, failedBehaviour, meter, sessions, timers };
+}
+
 /** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
 export class EntityRows {
   readonly #rows: MachineRows;
