@@ -93,10 +93,6 @@ export class GroupState {
     return toIndex(this.replica.appliedIndex);
   }
 
-  get rowBytes(): number {
-    return this.replica.rows.bytes;
-  }
-
   /** The configuration as of the applied index; empty before the first entry. */
   get configuration(): Configuration {
     return this.#configuration;

@@ -21,7 +21,8 @@ export const LARGE_BYTES = 8 * 2 ** 20;
 export interface ReplayCostOptions {
   readonly log: LogStore;
   readonly settings: HostSettings;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'rowBytes' | 'snapshotBytes'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'snapshotBytes'>;
+  readonly rows: { readonly bytes: number };
   readonly checker: Pick<DivergenceChecker, 'countReportsAfter'>;
 }
 
@@ -80,13 +81,13 @@ export class ReplayCost {
    * grows with the state, so that the cost of snapshots per command is constant (thesis §5.1.2).
    */
   getProgress(index: number): number {
-    const { checker, group, settings } = this.#options;
+    const { checker, group, rows, settings } = this.#options;
     // The leader's snapshot starts a comparison of the replicas, whose reports are entries. They do not count:
     // otherwise each snapshot could make the next one due.
     const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
     if (commands === 0) return 0;
     const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
-    const rowFactor = Math.min(Math.max(1, group.rowBytes / ROW_BYTES_PER_INTERVAL), MAX_ROW_FACTOR);
+    const rowFactor = Math.min(Math.max(1, rows.bytes / ROW_BYTES_PER_INTERVAL), MAX_ROW_FACTOR);
     return Math.max(
       commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
       this.bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),

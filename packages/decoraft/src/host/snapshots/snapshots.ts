@@ -27,7 +27,7 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly yieldToEventLoop: YieldToEventLoop;
   readonly group: Pick<
     GroupState,
-    'appliedIndex' | 'encodedRowBytes' | 'openViews' | 'readInTurn' | 'rowBytes' | 'snapshotBytes' | 'view'
+    'appliedIndex' | 'encodedRowBytes' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'
   >;
   readonly rows: Pick<GroupState['replica']['rows'], 'bytes' | 'isOnDisk'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
