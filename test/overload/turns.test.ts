@@ -1,6 +1,7 @@
 import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { defineService } from 'decoraft/generated/server';
+import { sleep } from 'decoraft/internal/base';
 import { operationId } from 'decoraft/internal/protocol';
 import { methodId } from 'decoraft/internal/rpc';
 import { defineOperations } from 'decoraft/internal/state-machine';
@@ -19,6 +20,8 @@ let runs: number[] = [];
 let onWork: (() => void) | undefined;
 /** The method for which `authorize` is slow. */
 let guarded: string | undefined;
+/** Takes 100 ms of the node's clock. */
+let waitForIo: () => Promise<unknown>;
 
 function work(id: number): number {
   runs.push(id);
@@ -43,6 +46,10 @@ class Reports extends StateMachine {
     return work(id);
   }
 
+  @cmd storeAll(length: number): void {
+    for (const id of count(length)) work(id);
+  }
+
   @cmd({ input: z.number().refine((id) => work(id) >= 0) }) check(id: number): number {
     return id;
   }
@@ -64,6 +71,7 @@ sub onPublished(id: number): number
 cmd visit(): number
 cmd publish(length: number): void
 cmd store(id: number): number
+cmd storeAll(length: number): void
 cmd check(id: number): number
 qry compute(id: number): number
 qry echo(id: number): number
@@ -81,6 +89,11 @@ class Printer extends RpcService {
 
   @rpc async printAfterIo(id: number): Promise<number> {
     return work(await setImmediate(id));
+  }
+
+  @rpc async fetch(id: number): Promise<number> {
+    await waitForIo();
+    return id;
   }
 
   @rpc echo(id: number): number {
@@ -103,6 +116,7 @@ service Printer
 rpc print(id: number): number
 rpc printLater(id: number): number
 rpc printAfterIo(id: number): number
+rpc fetch(id: number): number
 rpc echo(id: number): number
 rpc list(length: number): AsyncIterable<number>
 rpc printAll(ids: AsyncIterable<number>): number[]
@@ -177,6 +191,28 @@ it('another connection passes methods that compute after I/O', async () => {
   const results = settle(count(200).map((id) => busy.service('printer').call('printAfterIo', [id])));
   expect(await countUntilPassed()).toBeLessThan(80);
   expect(new Set(await cluster.during(results))).toEqual(new Set([...runs, 'Overloaded']));
+});
+
+describe('a service that only waits for I/O refuses no call', () => {
+  it('of a burst', async () => {
+    const { busy, cluster } = await start();
+    const calls = count(1_000).map((id) => busy.service('printer').call('fetch', [id]));
+    expect(await cluster.during(settle(calls))).toEqual(count(1_000));
+  });
+
+  it.each<[string, readonly number[], (client: Cluster) => unknown]>([
+    ['after one pause of the process', [30], () => count(24).map(work)],
+    ['beside slow commands', [30, 60, 90], (client) => getReports(client).run('storeAll', 8)],
+  ])('%s', async (_, steps, block) => {
+    const { busy, cluster, other } = await start();
+    const results: Promise<unknown[]>[] = [];
+    for (const step of count(100)) {
+      results.push(settle(count(15).map(() => busy.service('printer').call('fetch', [0]))));
+      if (steps.includes(step)) block(other);
+      await cluster.pass(10);
+    }
+    expect(new Set((await cluster.during(Promise.all(results))).flat())).toEqual(new Set([0]));
+  });
 });
 
 it('a command passes the queries of many connections', async () => {
@@ -269,6 +305,7 @@ async function start() {
     },
   );
   onTestFinished(() => cluster.close());
+  waitForIo = () => sleep(cluster.clock, 100);
   await cluster.startNode('a', {
     peers: { a: cluster.address('a') },
     services: { printer: new Printer() },

@@ -13,7 +13,7 @@ const GROWTH_AFTER_STALL = 1.05;
 
 interface AwaitWindowPort {
   readonly clock: Clock;
-  /** Returns the total time of all scheduled work, which does not count as a stall. */
+  /** Returns the total time of all scheduled work and applied entries, which does not count as a stall. */
   readonly getScheduledMs: () => number;
   /** Called when the window is no longer full. */
   readonly onRoom: () => void;
@@ -30,12 +30,16 @@ export class AwaitWindow {
   #period = 0;
   #lastStartPeriod = 0;
   #lastStallMs = -Infinity;
+  #slowGrowthEndsMs = -Infinity;
   #isWatching = false;
   #pendingCount = 0;
   /** The pending handlers that have started in this period. */
   #newCount = 0;
   /** The handlers that have ended in this period. */
   #endedCount = 0;
+  /** The longest time of this period in which no handler has ended. */
+  #longestGapMs = 0;
+  #gapStartMs = 0;
   #wasFull = false;
 
   constructor(port: AwaitWindowPort) {
@@ -55,6 +59,7 @@ export class AwaitWindow {
     const end = (): void => {
       this.#pendingCount -= 1;
       this.#endedCount += 1;
+      this.#endGap();
       if (period === this.#period) this.#setNewCount(this.#newCount - 1);
     };
     result.then(end, end);
@@ -66,22 +71,36 @@ export class AwaitWindow {
     if (this.#wasFull) this.#port.onRoom();
   }
 
+  #readMs(): number {
+    return this.#port.clock.monotonicMs() - this.#port.getScheduledMs();
+  }
+
+  #endGap(): void {
+    const nowMs = this.#readMs();
+    this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - this.#gapStartMs);
+    this.#gapStartMs = nowMs;
+  }
+
   #beginPeriod(): void {
-    const { clock, getScheduledMs } = this.#port;
-    const readMs = (): number => clock.monotonicMs() - getScheduledMs();
-    const dueMs = readMs() + PERIOD_MS;
+    this.#gapStartMs = this.#readMs();
+    this.#longestGapMs = 0;
+    const dueMs = this.#gapStartMs + PERIOD_MS;
     this.#isWatching = true;
     this.#endedCount = 0;
-    clock.after(PERIOD_MS, () => this.#endPeriod(readMs() - dueMs));
+    this.#port.clock.after(PERIOD_MS, () => this.#endPeriod(this.#readMs() - dueMs));
   }
 
   #endPeriod(lateMs: number): void {
     const nowMs = this.#port.clock.monotonicMs();
     if (lateMs >= STALL_MS && this.#endedCount >= MIN_STALLING_HANDLERS) {
       this.#limit = Math.max(1, Math.min(this.#limit, (this.#endedCount * PERIOD_MS) / lateMs));
+      this.#endGap();
+      // A single stall in one piece may be a garbage collection, whose backlog must start soon.
+      const isPause = this.#longestGapMs > lateMs / 2 && nowMs - lateMs - this.#lastStallMs > WATCHED_MS;
+      if (!isPause) this.#slowGrowthEndsMs = nowMs + WATCHED_MS;
       this.#lastStallMs = nowMs;
     } else if (lateMs < PERIOD_MS && this.#wasFull) {
-      this.#limit *= nowMs - this.#lastStallMs < WATCHED_MS ? GROWTH_AFTER_STALL : GROWTH;
+      this.#limit *= nowMs < this.#slowGrowthEndsMs ? GROWTH_AFTER_STALL : GROWTH;
     }
     this.#period += 1;
     this.#setNewCount(0);

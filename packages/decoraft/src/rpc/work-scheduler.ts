@@ -112,6 +112,7 @@ export class WorkScheduler {
   /** The value of {@link totalMs} at the start of the slice. */
   #sliceStartMs = 0;
   #sliceCount = 0;
+  #otherWorkMs = 0;
   #isSlicePlanned = false;
   /** The start of the running work, if there is any. */
   #startMs: number | undefined;
@@ -211,11 +212,16 @@ export class WorkScheduler {
     return () => this.#sliceCount >= untilSlice && this.#clock.monotonicMs() >= untilMs;
   }
 
+  /** Records work that has not waited here, such as committed entries, so that it throttles no service. */
+  recordOtherWork(durationMs: number): void {
+    this.#otherWorkMs += durationMs;
+  }
+
   #getWindow(kind: Kind): AwaitWindow {
     if (!this.#windows.has(kind)) {
       const port = {
         clock: this.#clock,
-        getScheduledMs: () => this.totalMs,
+        getScheduledMs: () => this.totalMs + this.#otherWorkMs,
         onRoom: () => this.#release(kind),
       };
       this.#windows.set(kind, new AwaitWindow(port));

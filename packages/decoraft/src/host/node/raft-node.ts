@@ -183,6 +183,7 @@ export class RaftNode implements NodeView {
         configurationApplied: (configuration): void => driver.configurationApplied(configuration),
         entriesApplied(bytes, batchedCommands, durationMs) {
           scheduler.applied(bytes, batchedCommands, durationMs);
+          ports.scheduler.recordOtherWork(durationMs);
           checker.maybePropose();
           options.onApplied?.();
           // The core may have more entries to apply.
