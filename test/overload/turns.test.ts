@@ -4,6 +4,7 @@ import { defineService } from 'decoraft/generated/server';
 import { sleep } from 'decoraft/internal/base';
 import { operationId } from 'decoraft/internal/protocol';
 import { methodId } from 'decoraft/internal/rpc';
+import type { HostSettings } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -31,6 +32,7 @@ function work(id: number): number {
 
 class Reports extends StateMachine {
   private visits = 0;
+  private notes: string[] = [];
 
   @sub onPublished = event<(id: number) => number>();
 
@@ -44,6 +46,10 @@ class Reports extends StateMachine {
 
   @cmd store(id: number): number {
     return work(id);
+  }
+
+  @cmd note(text: string): void {
+    this.notes.push(text);
   }
 
   @cmd storeAll(length: number): void {
@@ -71,6 +77,7 @@ sub onPublished(id: number): number
 cmd visit(): number
 cmd publish(length: number): void
 cmd store(id: number): number
+cmd note(text: string): void
 cmd storeAll(length: number): void
 cmd check(id: number): number
 qry compute(id: number): number
@@ -235,6 +242,29 @@ it('a batch that is appended in parts keeps its order, and only its invalid comm
   );
 });
 
+it('another connection passes the trials of a full group, and no command skips its trial', async () => {
+  const { busy, cluster, countUntilPassed } = await start({ maxSnapshotBytes: 150_000 });
+  const reports = getReports(busy);
+  await cluster.during(reports.run('note', 'x'.repeat(130_000)));
+  await cluster.pass(2_000);
+  const passing = countUntilPassed();
+  const results = settle([...count(40).map(() => reports.run('storeAll', 1)), reports.run('note', 'more')]);
+  expect(await passing).toBeLessThan(25);
+  expect(await cluster.during(results)).toEqual([...count(40).map(() => undefined), 'NoSpace']);
+});
+
+it('a refused request for a live query is repeated, and the open ones do not run again', async () => {
+  const { busy, cluster } = await start();
+  await cluster.during(watch(busy, 'compute', -1));
+  // Schemas run when their request starts, so later requests wait. Different metadata prevents a batch.
+  const check = (id: number) => getReports(busy, { metadata: { id: String(id) } }).run('check', id);
+  const burst = Promise.all(count(60).map(check));
+  const added = whenWorking().then(() => watch(busy, 'echo', 7));
+  expect(await cluster.during(added)).toBe(7);
+  await cluster.during(burst);
+  expect(runs.filter((id) => id === -1)).toHaveLength(1);
+});
+
 it('queries that have waited for a second are refused, and few are repeated at a time', async () => {
   const { busy, cluster, readMetric } = await start();
   expect(await cluster.during(each(computeAlone)(busy, count(300)))).toEqual(count(300));
@@ -286,24 +316,21 @@ it.each<[string, (client: Cluster, id: number, signal: AbortSignal) => Promise<u
 });
 
 /** Starts one node, and two backends. */
-async function start() {
+async function start(settings: Partial<HostSettings> = {}) {
   // In development, each command runs twice.
   useProductionMode();
   runs = [];
   onWork = undefined;
   guarded = undefined;
   let earlierRuns = 0;
-  const cluster = new VirtualCluster(
-    {},
-    {
-      machines: () => ({ reports: new Reports() }),
-      clock: (_id, clock) => ({
-        now: () => clock.now(),
-        monotonicMs: () => clock.monotonicMs() + WORK_MS * (earlierRuns + runs.length),
-        after: (delayMs, callback) => clock.after(delayMs, callback),
-      }),
-    },
-  );
+  const cluster = new VirtualCluster(settings, {
+    machines: () => ({ reports: new Reports() }),
+    clock: (_id, clock) => ({
+      now: () => clock.now(),
+      monotonicMs: () => clock.monotonicMs() + WORK_MS * (earlierRuns + runs.length),
+      after: (delayMs, callback) => clock.after(delayMs, callback),
+    }),
+  });
   onTestFinished(() => cluster.close());
   waitForIo = () => sleep(cluster.clock, 100);
   await cluster.startNode('a', {

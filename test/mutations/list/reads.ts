@@ -38,6 +38,27 @@ export const READS: readonly Mutation[] = [
     replace: 'FIRST_LIMIT = Infinity',
   },
   {
+    name: 'slices: a command is sent just before its deadline',
+    test: 'test/overload/slow-disk.test.ts',
+    file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
+    find: 'LATENCY_MARGIN = 3',
+    replace: 'LATENCY_MARGIN = 0',
+  },
+  {
+    name: 'slices: trials run without a break',
+    test: 'test/overload/turns.test.ts',
+    file: 'packages/decoraft/src/host/services/command-checks.ts',
+    find: 'at > 0 && clock.monotonicMs() > untilMs',
+    replace: 'at < 0 && clock.monotonicMs() > untilMs',
+  },
+  {
+    name: 'slices: a refused live query ends its stream',
+    test: 'test/overload/turns.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    find: 'return isBusy ?',
+    replace: 'return isBusy && number < 0 ?',
+  },
+  {
     name: 'slices: a cancelled request starts',
     test: 'test/overload/turns.test.ts',
     file: 'packages/decoraft/src/rpc/server/dispatcher.ts',

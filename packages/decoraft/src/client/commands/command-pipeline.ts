@@ -37,7 +37,7 @@ import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);
-/** A command that has waited long is only sent if it has this many times the latest latency left. */
+/** A command that has waited long is only sent if it has this many times the recent latency left. */
 const LATENCY_MARGIN = 3;
 
 export interface CommandPipelineOptions extends GroupCallContext {
@@ -89,8 +89,11 @@ export class CommandPipeline {
   #isScheduled = false;
   /** Number of requests sent so far. */
   #requests = 0;
-  /** The time that the latest response took. */
+  /** The shorter of the latest two round trips, because one pause of a node does not predict the next reply. */
   #latencyMs = 0;
+  #lastRoundTripMs = 0;
+  /** The requests up to this number have overlapped with the last round trip, so they share its pauses. */
+  #measuredUpTo = 0;
 
   constructor(options: CommandPipelineOptions) {
     this.#options = options;
@@ -266,7 +269,7 @@ export class CommandPipeline {
     };
     callGroup(this.#options, route, PROPOSE, payload, attempt).then(
       (response) => {
-        this.#latencyMs = ports.clock.monotonicMs() - sentMs;
+        if (number > this.#measuredUpTo) this.#recordRoundTrip(ports.clock.monotonicMs() - sentMs);
         return this.#handleResponse(batch, number, response, route);
       },
       (thrown: unknown) => {
@@ -276,6 +279,12 @@ export class CommandPipeline {
         }
       },
     );
+  }
+
+  #recordRoundTrip(durationMs: number): void {
+    this.#latencyMs = Math.min(this.#lastRoundTripMs, durationMs);
+    this.#lastRoundTripMs = durationMs;
+    this.#measuredUpTo = this.#requests;
   }
 
   /**
