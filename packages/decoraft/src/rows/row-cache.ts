@@ -14,7 +14,7 @@
  * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
  * also goes to the write buffer, so any page can be dropped at any time.
  */
-import { bytesToKey, ByteWriter, type RowKey, type RowRange } from '../base/index.js';
+import { bytesToKey, type RowKey, type RowRange } from '../base/index.js';
 import { type CacheBudget, CacheItem } from './cache-budget.js';
 import { MACHINE_PREFIX_BYTES } from './keys.js';
 import { weigh } from './layer.js';
@@ -29,6 +29,10 @@ const MAX_PAGE_BYTES = 32 * 2 ** 10;
 const MAX_SINGLES = 2 ** 23;
 /** Values up to this size are kept as strings. A typed array would add about 200 bytes, and work for each collection. */
 const MAX_STRING_BYTES = 1_024;
+const SLAB_BYTES = 64 * 2 ** 10;
+
+/** For the bytes of those strings. In the slabs of `ByteWriter`, each buffered write would keep the reads around it. */
+let slab = { buffer: new ArrayBuffer(SLAB_BYTES), used: 0 };
 
 /** Builds the form in which one kind of row is fastest to use. */
 export interface RowDecoder<Decoded extends object> {
@@ -73,7 +77,7 @@ export class CachedRow implements MachineRow {
 
   get value(): Uint8Array {
     const value = this.#value;
-    return typeof value === 'string' ? new ByteWriter(value.length).latin1(value).finish() : value;
+    return typeof value === 'string' ? copyToSlab(value) : value;
   }
 
   findDecoded<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined {
@@ -114,7 +118,7 @@ export class Page extends CacheItem {
     this.from = from;
     this.to = to;
     this.rows = rows;
-    this.bytes = PAGE_BYTES + from.length + to.length + weighRows(rows);
+    this.bytes = weighPage({ from, to }, rows);
     for (const row of rows) row.moveTo(this);
   }
 
@@ -182,15 +186,17 @@ export class RowCache {
 
   /** Keeps the result of a scan, if there is room. @param rows All rows of the range, in ascending order. */
   offer(range: RowRange, rows: readonly CachedRow[]): void {
-    this.budget.addLater(PAGE_BYTES + weighRows(rows), () => this.#fill(range, rows));
+    this.budget.addLater(weighPage(range, rows), () => this.#fill(range, rows));
   }
 
   /** The same for the read of one key. */
   offerSingle(row: CachedRow): void {
     const key = row.fullKey;
-    this.budget.addLater(PAGE_BYTES + row.bytes, () => {
+    const range = { from: key, to: `${key}\0` };
+    const rows = [row];
+    this.budget.addLater(weighPage(range, rows), () => {
       if (this.#singles.has(key) || this.#singles.size >= MAX_SINGLES) return;
-      const page = new Page(this, { from: key, to: `${key}\0` }, [row]);
+      const page = new Page(this, range, rows);
       this.#singles.set(key, page);
       this.budget.add(page);
     });
@@ -209,7 +215,8 @@ export class RowCache {
     if (!hasRoom) return this.drop(page);
     const { length } = page.rows;
     page.set(key, value);
-    if (page.bytes <= MAX_PAGE_BYTES || page.rows.length <= length) return;
+    const isOverfull = page.bytes > MAX_PAGE_BYTES && page.rows.length > length;
+    if (!isOverfull && page.rows.length > 0) return;
     this.drop(page);
     this.#addPages(page, page.rows);
   }
@@ -244,13 +251,43 @@ export class RowCache {
       this.#addPages({ from: middle, to }, rows.slice(half));
       return;
     }
-    const page = new Page(this, { from, to }, rows);
-    this.#pages.set(from, page);
+    const page = new Page(this, rows.length > 0 ? { from, to } : this.#absorbEmpty({ from, to }), rows);
+    this.#pages.set(page.from, page);
     this.budget.add(page);
+  }
+
+  /**
+   * Drops the empty pages next to a range, and returns the range together with theirs. A table that serves as a queue
+   * would otherwise leave a page for each deleted row, and each scan would pass them all.
+   */
+  #absorbEmpty({ from, to }: RowRange): RowRange {
+    const range = { from, to };
+    const before = this.#pages.nextLowerPair(from)?.[1];
+    if (before?.to === from && before.rows.length === 0) {
+      range.from = before.from;
+      this.drop(before);
+    }
+    const after = this.#pages.get(to);
+    if (after?.rows.length === 0) {
+      range.to = after.to;
+      this.drop(after);
+    }
+    return range;
   }
 }
 
+function copyToSlab(value: string): Uint8Array {
+  if (slab.used + value.length > SLAB_BYTES) slab = { buffer: new ArrayBuffer(SLAB_BYTES), used: 0 };
+  const bytes = new Uint8Array(slab.buffer, slab.used, value.length);
+  slab.used += value.length;
+  for (let at = 0; at < value.length; at++) bytes[at] = value.charCodeAt(at);
+  return bytes;
+}
+
 const weighRows = (rows: readonly CachedRow[]): number => rows.reduce((sum, { bytes }) => sum + bytes, 0);
+
+const weighPage = ({ from, to }: RowRange, rows: readonly CachedRow[]): number =>
+  PAGE_BYTES + from.length + to.length + weighRows(rows);
 
 /** Returns the number of rows whose keys are below `key`. */
 function countBefore(rows: readonly CachedRow[], key: RowKey): number {

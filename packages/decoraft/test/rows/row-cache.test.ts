@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { seededRandom } from '../../src/base/index.js';
+import { ByteWriter, seededRandom } from '../../src/base/index.js';
 import {
   CacheBudget,
   getRangeAfter,
@@ -119,4 +119,31 @@ it('ends a scan of large rows at the same row, with and without the cache', () =
     expect([found.rows.length, found.stoppedAt !== undefined]).toEqual([Math.min(limit, 4), true]);
     cache.trim();
   }
+});
+
+it.each([false, true])(
+  'a drained queue leaves no trail of empty pages (reversed: %s)',
+  async (isReversed) => {
+    const { cache, rows } = await openFilled(Infinity, 300);
+    for (let at = 0; at < 300; at++) rows.delete(rows.scan({ ...EVERYTHING, isReversed }, 1).rows[0]!.key);
+    expect(cache.bytes).toBeLessThan(1_000);
+  },
+);
+
+it('scans of adjacent empty ranges share one page', () => {
+  const { cache, rows } = open(Infinity);
+  for (const first of [0, 1])
+    for (let at = first; at < 300; at += 2) rows.scan({ from: toKey(at), to: toKey(at + 1) }, 1);
+  cache.trim();
+  expect(cache.bytes).toBeLessThan(1_000);
+});
+
+it('small writes do not keep the memory of the cached reads between them', async () => {
+  const { cache, rows } = await openFilled(Infinity, 700);
+  const writes = Array.from({ length: 20 }, () => {
+    cache.trim();
+    const bytes = rows.scan(EVERYTHING, 700).rows.reduce((sum, { value }) => sum + value.length, 0);
+    return new ByteWriter(8).u53(bytes).finish();
+  });
+  expect(new Set(writes.map(({ buffer }) => buffer)).size).toBeLessThanOrEqual(2);
 });
