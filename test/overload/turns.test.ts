@@ -209,7 +209,7 @@ describe('a service that only waits for I/O refuses no call', () => {
 
   it.each<[string, readonly number[], (client: Cluster) => unknown]>([
     ['after one pause of the process', [30], () => count(24).map(work)],
-    ['beside slow commands', [30, 60, 90], (client) => getReports(client).run('storeAll', 8)],
+    ['during slow commands', [30, 60, 90], (client) => getReports(client).run('storeAll', 8)],
   ])('%s', async (_, steps, block) => {
     const { busy, cluster, other } = await start();
     const results: Promise<unknown[]>[] = [];
