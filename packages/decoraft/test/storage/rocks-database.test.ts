@@ -56,3 +56,25 @@ it(
     expect(directory.begunMs).toBe(123);
   },
 );
+
+it.each([400, 2_500, 3_600])('a scan of keys with %d bytes obeys bounds of any length', async (length) => {
+  const logger = { log: vi.fn<() => void>() };
+  const directory = new RowDirectory({ disk: nodeDisk, directory: await createDirectory(), logger });
+  const database = (await directory.loadEngine())();
+  onTestFinished(async () => {
+    database.close();
+    await directory.close();
+  });
+  const keys = ['a', 'b', 'c'].map((last) => last.padStart(length, 'k'));
+  database.write(keys.map((key) => [key, Uint8Array.of(1)]));
+  // A caller may invent a long cursor.
+  const bounds = keys.flatMap((key) => [key, key.padEnd(3_800, '\0'), key.padEnd(5_000, '\xff')]);
+  for (const [at, from] of bounds.entries()) {
+    for (const to of bounds.slice(at + 1)) {
+      const scan = (isReversed: boolean) =>
+        Array.from(database.scan({ from, to, isReversed }), ([key]) => key.at(-1));
+      const expected = keys.filter((key) => from <= key && key < to).map((key) => key.at(-1));
+      expect([scan(false), scan(true).toReversed()]).toEqual([expected, expected]);
+    }
+  }
+});

@@ -1,8 +1,17 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
-import { DecoraftError, findCallerFile, getErrorMessage, sleep, systemClock } from '../../base/index.js';
+import {
+  DecoraftError,
+  findCallerFile,
+  getErrorMessage,
+  type RowKey,
+  type RowRange,
+  sleep,
+  systemClock,
+} from '../../base/index.js';
 import { canOpen, getDescriptorLimit } from '../../descriptors/index.js';
+import { toPrefixRange } from '../../rows/index.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const PACKAGE = '@harperfast/rocksdb-js';
@@ -16,6 +25,10 @@ export const ENGINE_DESCRIPTORS = 16;
 const LOAD_RETRY_MS = 100;
 /** By default, a database keeps an eighth of the limit open, but at least this many table files. */
 const DEFAULT_OPEN_FILES = 1_024;
+/** The binding writes both bounds of a scan into one buffer of 4,096 bytes, and silently cuts off the rest. */
+const MAX_BOUNDS_BYTES = 4_000;
+/** More than any stored key, so that a scan does not have to skip rows. */
+const MAX_START_BYTES = 3_800;
 
 const OPTIONS = {
   // The log of Raft takes its place.
@@ -62,6 +75,17 @@ async function load(): Promise<OpenEngine> {
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
+}
+
+/** Returns bounds that the binding can take. They may include rows outside of the range. */
+export function fitBounds({ from, isReversed, to }: RowRange): {
+  readonly start: RowKey;
+  readonly end: RowKey;
+} {
+  const fitTo = (bytes: number): RowKey => (to.length > bytes ? toPrefixRange(to.slice(0, bytes)).to : to);
+  const start = isReversed ? fitTo(MAX_START_BYTES) : from.slice(0, MAX_START_BYTES);
+  const endBytes = MAX_BOUNDS_BYTES - start.length;
+  return { start, end: isReversed ? from.slice(0, endBytes) : fitTo(endBytes) };
 }
 
 function getOptions(): RocksDatabaseOptions {

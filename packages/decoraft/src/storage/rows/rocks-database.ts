@@ -22,7 +22,7 @@ import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptor
 import { getRangeAfter } from '../../rows/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
 import { copyRows } from './copy-rows.js';
-import { createOnThread, ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js';
+import { createOnThread, ENGINE_DESCRIPTORS, fitBounds, type OpenEngine } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
@@ -319,7 +319,7 @@ export class RocksRows implements RowDatabase {
   *#scan(database: RocksDatabase, range: RowRange): Iterable<Row> {
     const { from, isKeysOnly, isReversed: reverse = false, to } = range;
     const [start, end] = reverse ? [to, from] : [from, to];
-    const options = { start, end, reverse, values: !isKeysOnly, ...SCAN_OPTIONS };
+    const options = { ...fitBounds(range), reverse, values: !isKeysOnly, ...SCAN_OPTIONS };
     let bound = start;
     let sinceMs = performance.now();
     const noteStep = (next: RowKey): void => {
@@ -327,6 +327,8 @@ export class RocksRows implements RowDatabase {
       this.#gaps.add(reverse ? { ...range, from: next, to: bound } : { ...range, from: bound, to: next });
     };
     for (const { key, value } of database.getRange(options) as Iterable<EngineRow>) {
+      if (reverse ? key >= to : key < from) continue;
+      if (reverse ? key < from : key >= to) break;
       noteStep(reverse ? `${key}\0` : key);
       yield [key, value ? toBytes(value) : NO_BYTES];
       bound = reverse ? key : `${key}\0`;
