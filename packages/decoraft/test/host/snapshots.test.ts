@@ -104,19 +104,6 @@ async function apply(snapshots: SnapshotScheduler, count: number, bytes = 1): Pr
   }
 }
 
-it.each([
-  [0, 500],
-  [2 ** 24, 1_000],
-  [2 ** 30, 2_000],
-])('with %i bytes of rows, a snapshot is due after %i ms of applying', async (rowBytes, dueMs) => {
-  const snapshots = snapshotsWith({}, { rowBytes });
-  snapshots.applied(0, 0, dueMs - 1);
-  await apply(snapshots, 1);
-  expect(log.snapshot()).toBeUndefined();
-  snapshots.applied(0, 0, 1);
-  await expect.poll(() => log.snapshot()).toBeDefined();
-});
-
 it('the tail of the log grows with the rows that a follower would have to copy', async () => {
   const snapshots = snapshotsWith({ snapshotEntries: 10, snapshotTailEntries: 1 }, { rowBytes: 2 ** 28 });
   await apply(snapshots, 10, 2 ** 22);

@@ -114,8 +114,7 @@ export interface HostSettings extends NodeSettings {
   readonly maxLeaderlessMs: number;
   /**
    * Milliseconds spent applying entries after which a node takes a snapshot, which bounds the replay of a restart.
-   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that. Rows of more than 8 MiB
-   * stretch it in proportion, to at most four times this value.
+   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that.
    */
   readonly snapshotApplyMs: number;
   /**

@@ -8,12 +8,6 @@ import type { DivergenceChecker } from './divergence.js';
 const MARKS_PER_SNAPSHOT = 64;
 /** Ten times the time that a snapshot takes to encode a byte. */
 const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
-/**
- * A snapshot only links the files of the rows. But it also makes the engine write a small file, and soon merge that
- * with all others. So large rows stretch `snapshotApplyMs`: once for each of these bytes, up to this factor.
- */
-const ROW_BYTES_PER_INTERVAL = 8 * 2 ** 20;
-const MAX_ROW_FACTOR = 4;
 
 /** Above this size, a state takes long enough to encode or send that the node avoids doing so twice. */
 export const LARGE_BYTES = 8 * 2 ** 20;
@@ -22,7 +16,6 @@ export interface ReplayCostOptions {
   readonly log: LogStore;
   readonly settings: HostSettings;
   readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'snapshotBytes'>;
-  readonly rows: { readonly bytes: number };
   readonly checker: Pick<DivergenceChecker, 'countReportsAfter'>;
 }
 
@@ -81,17 +74,16 @@ export class ReplayCost {
    * grows with the state, so that the cost of snapshots per command is constant (thesis §5.1.2).
    */
   getProgress(index: number): number {
-    const { checker, group, rows, settings } = this.#options;
+    const { checker, group, settings } = this.#options;
     // The leader's snapshot starts a comparison of the replicas, whose reports are entries. They do not count:
     // otherwise each snapshot could make the next one due.
     const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
     if (commands === 0) return 0;
     const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
-    const rowFactor = Math.min(Math.max(1, rows.bytes / ROW_BYTES_PER_INTERVAL), MAX_ROW_FACTOR);
     return Math.max(
       commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
       this.bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),
-      this.#applyMs / Math.max(rowFactor * settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
+      this.#applyMs / Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
     );
   }
 }
