@@ -1,4 +1,5 @@
 import { CacheBudget } from 'decoraft/internal/state-machine';
+import { startNode } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { defineMigration } from '../support/releases.js';
 import { EntityLog } from './entity-log.js';
@@ -43,4 +44,11 @@ it('the groups of a node share one limit, and an idle one makes room', () => {
   expect(KEYS.map((key) => logs[0]!.query('count', key))).toEqual(KEYS.map(() => 1));
   for (const { replica } of logs) replica.close();
   expect(memory.bytes).toBe(0);
+});
+
+it('a node refuses a cache that would fill its heap', async () => {
+  const node = { id: 'a', peers: { a: '127.0.0.1:0' }, dataDir: ':memory:', machines: {}, insecure: true };
+  await expect(startNode({ ...node, settings: { cacheBytes: 1e15 } })).rejects.toThrow(
+    /cacheBytes must be at most \d+ .*--max-old-space-size/,
+  );
 });

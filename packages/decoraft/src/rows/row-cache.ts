@@ -8,8 +8,8 @@
  * from b through f: c = 1, f = 2        only x: x = 7
  * ```
  *
- * The pages of scans are in a tree. Those of single keys are in a hash table, which is several times as fast, and which
- * scans ignore. So a row may be in two pages.
+ * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
+ * which scans ignore. So a row may be in two pages.
  *
  * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
  * also goes to the write buffer, so any page can be dropped at any time.
@@ -234,7 +234,7 @@ export class RowCache {
     this.#singles.clear();
   }
 
-  /** The pages at both ends of the range stay. Those within it are replaced, so that small pages merge. */
+  /** The pages at both ends of the range stay. The pages within it are replaced, so that small pages merge. */
   #fill(range: RowRange, rows: readonly CachedRow[]): void {
     const from = this.#findScanned(range.from)?.to ?? range.from;
     const to = this.#findScanned(range.to)?.from ?? range.to;

@@ -33,7 +33,7 @@ import type { SimulatedProcess } from './simulated-process.js';
 import type { World } from './world.js';
 
 /** No call may notice the cache, so the processes of a node take turns with these values of `cacheBytes`. */
-const CACHE_SIZES = [0, 2 ** 26, 12_000];
+const CACHE_SIZES = [0, 2 ** 23, 12_000];
 /** Maximum clock difference from world time. */
 const CLOCK_SKEW_MS = 2_000;
 /** Small, so that every run uses many segments. */

@@ -49,7 +49,7 @@ export interface NodeSettings {
   readonly maxHeapFraction: number;
   /**
    * The estimated memory of the awake entities and cached rows of all groups together, in bytes. By default, a 24th
-   * of the heap's limit. The cache never takes more than half of what {@link maxHeapFraction} allows.
+   * of the heap's limit. It must be at most half of what {@link maxHeapFraction} allows.
    */
   readonly cacheBytes?: number;
   /**

@@ -1,3 +1,4 @@
+import { DecoraftError } from '../../base/index.js';
 import type { HostSettings } from '../../host/index.js';
 import { CacheBudget } from '../../state-machine/index.js';
 import { processHeap, processMemory } from './process-heap.js';
@@ -21,7 +22,9 @@ function createCache({ cacheBytes, maxHeapFraction }: HostSettings): CacheBudget
   const limitBytes = Math.min(processHeap.limitBytes, processMemory.limitBytes);
   if (limitBytes === Infinity) return new CacheBudget(cacheBytes);
   // A full cache alone must not make the node full.
-  return new CacheBudget(
-    Math.min(cacheBytes ?? CACHE_FRACTION * limitBytes, (maxHeapFraction / 2) * limitBytes),
-  );
+  const maxBytes = Math.floor((maxHeapFraction / 2) * limitBytes);
+  const bytes = cacheBytes ?? Math.min(Math.floor(CACHE_FRACTION * limitBytes), maxBytes);
+  if (bytes <= maxBytes) return new CacheBudget(bytes);
+  const problem = `settings: cacheBytes must be at most ${maxBytes} in this process, got ${bytes}`;
+  throw new DecoraftError('InvalidArgument', `${problem}; lower it, or raise --max-old-space-size`);
 }

@@ -57,8 +57,9 @@ export class EntityCache {
     while (this.#bytes > this.#maxBytes && this.size > (used ? 1 : 0)) {
       const entity = this.#advance()!;
       this.#lastKey = entity.key;
-      if (entity.uses > 0) entity.uses = 0;
-      else if (entity !== used && !entity.evict()) break;
+      if (entity.uses > 0 || entity === used) entity.uses = 0;
+      else if (entity.evict()) this.#budget.evictionCount += 1;
+      else break;
     }
     this.#budget.trim();
   }
