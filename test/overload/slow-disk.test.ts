@@ -22,6 +22,16 @@ it('one slow write fails no queued command that still has time', async () => {
   expect(new Set(await add(2 * WINDOW, 1_000))).toEqual(new Set(['done']));
 });
 
+it('one slow write refuses no HTTP request', async () => {
+  const delaysMs = [700];
+  const { cluster } = await start(() => delaysMs.pop() ?? 0);
+  const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"amount":1}' };
+  const post = () =>
+    cluster.assembled('a').http.fetch(new Request('http://localhost/api/counter/add', options));
+  const responses = await cluster.during(Promise.all(Array.from({ length: 100 }, post)));
+  expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
+});
+
 /** Starts one node. After the session has opened, each write to the log takes `getDelayMs()`. */
 async function start(getDelayMs: () => number) {
   useProductionMode();

@@ -284,6 +284,17 @@ it('calls of a service that have waited for a second are refused without a run',
   expect(await readMetric('work_seconds_total')).toBe((runs.length * WORK_MS) / 1_000);
 });
 
+it('the first burst of a slow command waits before the log, where an operator sees it', async () => {
+  const { busy, cluster, readMetric } = await start();
+  const results = settle(count(400).map(() => getReports(busy).run('storeAll', 1)));
+  await cluster.during(whenWorking());
+  expect(await readMetric('commands_waiting{group="main"}')).toBe(400);
+  await cluster.during(results);
+  expect(runs).toHaveLength(400);
+  expect(await readMetric('commands_waiting{group="main"}')).toBe(0);
+  expect(await readMetric('commands_refused_total{group="main"}')).toBeGreaterThanOrEqual(200);
+});
+
 it('HTTP requests that have waited for too long are refused without a run', async () => {
   const { cluster } = await start();
   const { http } = cluster.assembled('a');

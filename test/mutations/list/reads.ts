@@ -87,6 +87,20 @@ export const READS: readonly Mutation[] = [
     replace: 'MAX_REPEATS = Infinity',
   },
   {
+    name: 'slices: a pause of the disk refuses HTTP requests',
+    test: 'test/overload/slow-disk.test.ts',
+    file: 'packages/decoraft/src/http/call-window.ts',
+    find: 'MAX_WAITS = 4',
+    replace: 'MAX_WAITS = 1',
+  },
+  {
+    name: 'slices: a first burst enters the log whole',
+    test: 'test/overload/turns.test.ts',
+    file: 'packages/decoraft/src/host/services/log-budget.ts',
+    find: 'UNKNOWN_MS = 1',
+    replace: 'UNKNOWN_MS = 0',
+  },
+  {
     name: 'slices: no HTTP request is refused',
     test: 'test/overload/turns.test.ts',
     file: 'packages/decoraft/src/http/call-window.ts',

@@ -8,6 +8,7 @@ const FIRST_CALLS = 32;
 const TARGET_MS = 400;
 /** Shorter than other waits, because the call may wait again inside the client. */
 const MAX_WAIT_MS = 500;
+const MAX_WAITS = 4;
 
 /** Created once, because a stack trace costs more than all the rest of a refusal. */
 const NO_TIME = createNoTimeError('this request');
@@ -25,6 +26,7 @@ export interface LedGroup {
 export class CallWindow {
   readonly #clock: Clock;
   readonly #slots = new Semaphore(FIRST_CALLS);
+  #endedCount = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -35,7 +37,7 @@ export class CallWindow {
     const clock = this.#clock;
     const slots = this.#slots;
     const { leader } = group;
-    if (!slots.tryTake() && !(await slots.take(clock, MAX_WAIT_MS, request.ended))) {
+    if (!slots.tryTake() && !(await this.#takeSlot(request.ended))) {
       if (request.ended.aborted) throw new DecoraftError('Cancelled', 'the client has disconnected');
       // An election is not an overload, so the client may wait for its end.
       const hadElection = 'leader' in group && (leader === undefined || group.leader !== leader);
@@ -48,7 +50,16 @@ export class CallWindow {
     } finally {
       if (clock.monotonicMs() - startMs > TARGET_MS) slots.limit = Math.max(MIN_CALLS, slots.limit - 1);
       else if (slots.isFull) slots.limit += 1;
+      this.#endedCount += 1;
       slots.release();
     }
+  }
+
+  /** Waits longer while no call ends, because that looks like a pause of the disk instead of an overload. */
+  async #takeSlot(signal: AbortSignal): Promise<boolean> {
+    const endedBefore = this.#endedCount;
+    for (let waits = 0; waits < MAX_WAITS && this.#endedCount === endedBefore; waits++)
+      if (await this.#slots.take(this.#clock, MAX_WAIT_MS, signal)) return true;
+    return false;
   }
 }

@@ -82,6 +82,9 @@ export class GroupMeters {
   readonly eventLoopDelay = new DurationHistogram();
   pendingProposals = 0;
   failedProposals = 0;
+  /** The commands that wait before the log, and those that were refused after that wait: see `LogBudget`. */
+  waitingCommands = 0;
+  refusedCommands = 0;
   leaderChanges = 0;
   hasDiverged = false;
   /** Wall-clock time at which this node last sent a complete backup. */

@@ -115,9 +115,7 @@ export class PendingProposals {
     if (!pending) return;
     if (applied && pending.term === term) {
       this.#meters.commitDuration.record(this.#clock.monotonicMs() - pending.sinceMs);
-      this.#release(pending).resolve(
-        durationMs > 0 && applied.index === index ? { ...applied, durationMs } : applied,
-      );
+      this.#release(pending).resolve(applied.index === index ? { ...applied, durationMs } : applied);
     } else {
       const message = `another leader's entry replaced this one at index ${index}; retry`;
       this.#reject([pending], createRefusal('NotLeader', message));

@@ -35,9 +35,11 @@ import { NodeSnapshots } from './node-snapshots.js';
 import { PendingProposals } from './pending-proposals.js';
 import { Proposer } from './proposer.js';
 import { ReadyLoop } from './ready-loop.js';
+import type { GroupMeters } from '../common/group-meters.js';
 
 /** One Raft server of one group: connects its parts, and is the view of the node that they share. */
 export class RaftNode implements NodeView {
+  readonly meters: GroupMeters;
   readonly id: NodeId;
   readonly disk: number;
   readonly address: string;
@@ -146,6 +148,7 @@ export class RaftNode implements NodeView {
     const nextApplied = (): Promise<void> => reads.waitApplied(group.replica.appliedIndex + 1);
     const proposer = new Proposer({ ...common, proposals, leadership, logClock, nextApplied, verification });
     this.proposer = proposer;
+    this.meters = meters;
     const peers = new PeerMessenger({ ...common, channels, connections });
     const events = new EventDelivery(group.replica, ports, new ThrottledLogger(logger, clock));
     this.events = events;

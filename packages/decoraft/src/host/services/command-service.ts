@@ -161,10 +161,15 @@ export class CommandService implements Duty {
     const parts = first ? [first] : [];
     const line = this.#appendParts(request, parts, this.#lines.get(session));
     this.#lines.set(session, line);
+    const { meters } = request.node;
+    const { length } = getCalls(request.proposal);
+    meters.waitingCommands += length;
     const refusal = await line;
+    meters.waitingCommands -= length;
+    if (refusal?.code === 'Overloaded') meters.refusedCommands += length - countCalls(parts);
     if (this.#lines.get(session) === line) this.#lines.delete(session);
     if (parts.length === 0) throw refusal;
-    return joinReplies(parts, getCalls(request.proposal).length, refusal);
+    return joinReplies(parts, length, refusal);
   }
 
   /** Adds to `parts` until they cover the request. Resolves with the reason if they do not. Never rejects. */
@@ -178,7 +183,6 @@ export class CommandService implements Duty {
     const session = getSession(proposal)!;
     const untilMs = clock.monotonicMs() + getMaxWaitMs(context.remainingMs);
     const whenReady = () => this.#options.upgrades.whenSwitched ?? context.caller?.account?.whenReady();
-    const countProposed = (): number => parts.reduce((sum, { count }) => sum + count, 0);
     const takeTurn = (): Promise<unknown> | undefined => {
       if (getLeaderNode(this.#host) !== request.node) throw createNotLeaderError(request.node);
       if (!context.isAwaited || clock.monotonicMs() > untilMs)
@@ -187,7 +191,7 @@ export class CommandService implements Duty {
       if (ready) return ready;
       // The state may have changed during the wait. The bytes of the payload have already been counted.
       for (const check of this.#options.checks.request) check({ ...request, payload: NO_BYTES });
-      const part = this.#proposePart(request, countProposed());
+      const part = this.#proposePart(request, countCalls(parts));
       if (!part) return this.#budget.whenReleased(session);
       parts.push(part);
       return undefined;
@@ -200,7 +204,7 @@ export class CommandService implements Duty {
         const last = parts.at(-1);
         // `joinReplies` handles a rejection, but only later.
         last?.replies.catch(() => undefined);
-        if (last && countProposed() === getCalls(proposal).length) return undefined;
+        if (last && countCalls(parts) === getCalls(proposal).length) return undefined;
         if (last?.isValid === false) return createOutOfOrderError(EARLIER_INVALID);
         await scheduler.run('commands', context.caller?.account?.id ?? session, takeTurn);
       }
@@ -398,6 +402,8 @@ async function joinReplies(
   }
   return refusal ? [...replies, ...repeatRefusal(count - replies.length, refusal)] : replies;
 }
+
+const countCalls = (parts: readonly Part[]): number => parts.reduce((sum, { count }) => sum + count, 0);
 
 function repeatRefusal(count: number, error: DecoraftError): readonly Reply[] {
   return Array<Reply>(count).fill(toRefusal(error));

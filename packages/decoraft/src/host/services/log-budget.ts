@@ -12,6 +12,8 @@ import type { TimedApplied } from '../node/pending-proposals.js';
 const BUDGET_MS = 200;
 /** Smaller than the budget, so that one entry is applied while the next one commits. */
 const ENTRY_MS = 50;
+/** The estimate before the first run. Without it, the first burst of a slow method would enter the log whole. */
+const UNKNOWN_MS = 1;
 /** The weight that the earlier runs of an operation keep after each entry. */
 const DECAY = 0.5;
 
@@ -102,7 +104,7 @@ export class LogBudget {
 
   #estimateMs(call: Call): number {
     const runs = this.#runs.get(getKey(call));
-    return runs ? runs.durationMs / runs.count : 0;
+    return runs ? runs.durationMs / runs.count : UNKNOWN_MS;
   }
 }
 
