@@ -51,14 +51,14 @@ it.each(Object.keys(VALUES))('no read notices that a row with %s has become hot'
   const shelf = testMachine(new Shelf());
   shelf.put(name);
   shelf.read();
-  // Only the very first read has decoded the stored bytes.
-  const [decoded] = seen;
-  const first = seen;
-  shelf.read();
-  expect(seen[0]).toStrictEqual(decoded);
-  expect(listObjects([seen[0]]).map(describeObject)).toEqual(listObjects([decoded]).map(describeObject));
-  expect(seen).toStrictEqual(first);
-  expect(listObjects(seen).filter((object) => listObjects(first).includes(object))).toEqual([]);
+  // The first query has decoded the stored bytes. The later ones copy from the cache.
+  for (let round = 0; round < 3; round++) {
+    const earlier = seen;
+    shelf.read();
+    expect(seen).toStrictEqual(earlier);
+    expect(listObjects(seen).map(describeObject)).toEqual(listObjects(earlier).map(describeObject));
+    expect(listObjects(seen).filter((object) => listObjects(earlier).includes(object))).toEqual([]);
+  }
 
   shelf.put('a flat object');
   shelf.read();
