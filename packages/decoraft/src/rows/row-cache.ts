@@ -8,11 +8,11 @@
  * from b through f: c = 1, f = 2        only x: x = 7
  * ```
  *
- * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
- * which scans ignore. So a row may be in two pages.
- *
  * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
  * also goes to the write buffer, so any page can be dropped at any time.
+ *
+ * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
+ * which scans ignore. So a row may be in two pages.
  */
 import { bytesToKey, type RowKey, type RowRange } from '../base/index.js';
 import { type CacheBudget, CacheItem } from './cache-budget.js';
