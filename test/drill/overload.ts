@@ -1,11 +1,12 @@
 /**
  * Overloads three node processes with one kind of call after another:
- * `npm run drill:overload -- [--seconds 60] [--work-ms 10] [--timeout-ms 2000] [KIND…]`.
+ * `npm run drill:overload -- [--times 5] [--seconds 60] [--work-ms 10] [--timeout-ms 2000] [KIND…]`.
  *
  * For each kind, it finds the best rate, and then offers five times that, whether or not earlier calls have ended.
  * Meanwhile, a light connection writes. It fails after an election, if less than 0.7 of the best rate succeeds, if a
  * light write fails, or if the latency is not normal two seconds after the last call was offered.
  *
+ * A share above 1 means that the best rate was underestimated, because some nodes were idle: raise `--times` then.
  * A client queues and repeats its calls until their timeout. So with a longer one, the load itself lasts longer.
  * Each call blocks its node for some milliseconds, because this process could not offer enough cheaper ones.
  */
@@ -21,7 +22,6 @@ import { findLeader, withNodes } from '../../bench/support/processes.js';
 import { median } from '../../bench/support/quantiles.js';
 import { rounded } from '../../bench/support/rounded.js';
 
-const OVERLOAD = 5;
 const MIN_SHARE = 0.7;
 const RECOVERY_MS = 2_000;
 const CONNECTIONS = 4;
@@ -33,6 +33,7 @@ const DEFAULT_KINDS = ['command', 'query', 'index', 'live', 'service', 'http'];
 const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
+    times: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '60' },
     'work-ms': { type: 'string', default: '10' },
     'timeout-ms': { type: 'string', default: '2000' },
@@ -106,7 +107,7 @@ async function overload(call: () => Promise<unknown>, light: Cluster) {
   const failures: Record<string, number> = {};
   let offered = 0;
   let succeeded = 0;
-  const pace = new Pace(OVERLOAD * bestPerSecond, async () => {
+  const pace = new Pace(Number(values.times) * bestPerSecond, async () => {
     offered += 1;
     try {
       await call();
