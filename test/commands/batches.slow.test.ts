@@ -48,6 +48,8 @@ const untyped = (name: string, ...args: unknown[]) => ({
 describe('commands of one turn', () => {
   it('share log entries of at most 256 commands, and each has its own result', async () => {
     await start();
+    // Until a method has run, the leader assumes that it is slow, and appends smaller parts.
+    await cluster.during(counter.add(0));
     const before = cluster.node(leader).lastIndex;
     expect(await settle(upTo(600).map(() => counter.add(1)))).toEqual(upTo(600));
     expect(cluster.node(leader).lastIndex - before).toBe(3);

@@ -71,6 +71,8 @@ const ROWS: Record<LimitName, Row> = {
       ...ONLY_CLIENTS,
       http: 'the node sends the commands through a client of its own, which retries at this limit',
       async command({ ada, arena }) {
+        // Until a method has run, the leader keeps fewer of its commands in the log than the quota allows.
+        await arena.cluster.during(ada.perform('command', NOTHING));
         const raw = await arena.cluster.during(arena.dial('eve'));
         const session = await arena.cluster.during(raw.openSession());
         const calls = range(100).map(() => toCall('pool', 'act', NOTHING));
