@@ -8,23 +8,38 @@ const KEY = 'string | number | boolean | (string | number | boolean)[]';
 const RANGE = parseSchema(
   `{ prefix?: ${KEY}; startsWith?: string; min?: ${KEY}; max?: ${KEY}; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean; limit: number }`,
 );
+const PAGE = parseSchema('{ next?: string; isIncomplete?: true }');
 
-export function createIndexQuery({ result }: MemberModel, schemas: Schemas): Omit<Operation, 'id' | 'name'> {
+/** @param isCounted Whether the index has the option `countPrefix`. Other indexes keep the signatures of 1.0.0-rc.2. */
+export function createIndexQuery(
+  { result }: MemberModel,
+  schemas: Schemas,
+  isCounted: boolean,
+): Omit<Operation, 'id' | 'name'> {
   const options = listEntryTypes(result, schemas.definitions).map((type) =>
-    extend(schemas.of(type), 'entity', { kind: 'string' }),
+    extend(schemas.of(withSingleKey(type, schemas.definitions)), 'entity', { kind: 'string' }),
   );
   const element: Schema = options.length === 1 ? options[0]! : { kind: 'union', options };
+  const range = isCounted ? extend(RANGE, 'count', { kind: 'boolean' }, true) : RANGE;
+  const page = isCounted ? extend(PAGE, 'count', { kind: 'number' }, true) : PAGE;
   return {
     kind: 'qry',
-    parameters: [{ name: INDEX_RANGE, schema: RANGE, optional: false }],
-    result: extend(parseSchema('{ next?: string; isIncomplete?: true }'), 'items', {
-      kind: 'array',
-      element,
-    }),
+    parameters: [{ name: INDEX_RANGE, schema: range, optional: false }],
+    result: extend(page, 'items', { kind: 'array', element }),
   };
 }
 
-/** Whether a result is `{ key, value }`, perhaps without the value, or else `undefined`. */
+/** Converts `{ keys, value }` to the type of its entries. Returns any other type as it is. */
+function withSingleKey(entry: TypeModel, definitions: Definitions): TypeModel {
+  if (entry.kind !== 'object') return entry;
+  const properties = entry.properties.map((property) => {
+    const type = property.name === 'keys' ? resolveType(property.type, definitions) : undefined;
+    return type?.kind === 'array' ? { ...property, name: 'key', type: type.element } : property;
+  });
+  return { ...entry, properties };
+}
+
+/** Whether a result is `{ key, value }` or `{ keys, value }`, perhaps without the value, or else `undefined`. */
 export function isEntryType(result: TypeModel, definitions: Definitions): boolean {
   const isPart = (part: TypeModel): boolean => listOptions(part, definitions).every(isScalar);
   const isKey = (key: TypeModel): boolean => {
@@ -39,7 +54,7 @@ export function isEntryType(result: TypeModel, definitions: Definitions): boolea
     );
   };
   const entries = listEntryTypes(result, definitions);
-  return entries.length > 0 && entries.every(isEntry);
+  return entries.length > 0 && entries.every((entry) => isEntry(withSingleKey(entry, definitions)));
 }
 
 function isScalar(type: TypeModel): boolean {
@@ -59,7 +74,7 @@ function listOptions(union: TypeModel, definitions: Definitions): readonly TypeM
   return type.kind === 'union' ? type.options.flatMap((option) => listOptions(option, definitions)) : [type];
 }
 
-function extend(object: Schema, name: string, schema: Schema): Schema {
+function extend(object: Schema, name: string, schema: Schema, optional = false): Schema {
   const { properties } = object as Schema & { readonly kind: 'object' };
-  return { kind: 'object', properties: [{ name, schema, optional: false }, ...properties] };
+  return { kind: 'object', properties: [{ name, schema, optional }, ...properties] };
 }

@@ -1,5 +1,5 @@
 import { stableHash } from 'decoraft/internal/base';
-import type { Fingerprint, Sources } from 'decoraft/internal/protocol';
+import type { Fingerprint, Link, Sources } from 'decoraft/internal/protocol';
 import type { Position } from './problem.js';
 import type { Definitions, TypeModel } from './type-model.js';
 
@@ -116,6 +116,9 @@ export interface CodeModel {
    * Other steps have a suffix: `Class.firstName.query`, `Class.start.child` and `Class.start.continue`.
    */
   readonly defers: readonly string[];
+  /** The operations that it calls with `ref`. The method is `*` if the code passes the result of `ref` on. */
+  readonly links: readonly Omit<Link, 'hash'>[];
+  readonly misuses: readonly Misuse[];
   /** Empty unless it is a workflow. May contain duplicates. */
   readonly serviceUses: readonly ServiceUse[];
   readonly takesArguments: boolean;
@@ -125,6 +128,14 @@ export interface CodeModel {
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];
+}
+
+/** Code that compiles, but cannot work as its author expects. */
+export interface Misuse {
+  /** `index-option`: not a valid literal. `index-key-list`: an array of any length as one key. */
+  readonly code: 'ref-misplaced' | 'index-option' | 'index-key-list';
+  /** The member of the class. For the index of a table, that is `table.index`. */
+  readonly member: string;
 }
 
 /** `this.service<Bank>('bank').pay` has two uses: of the registration `bank`, and of the method `pay`. */
@@ -296,6 +307,8 @@ export interface DecoratorModel {
   readonly internal: OptionModel<boolean>;
   /** Whether its roles may include users. */
   readonly admitsUsers: OptionModel<boolean>;
+  /** Set for an `@index` with the option `countPrefix`. */
+  readonly isCounted?: true;
 }
 
 /** An option of a decorator. */

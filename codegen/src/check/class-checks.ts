@@ -21,6 +21,7 @@ import {
   hasReadableTypes,
   isAsync,
 } from './member-checks.js';
+import { checkMisuses } from './misuse-checks.js';
 import { checkEffects, checkPurity } from './purity-checks.js';
 import { checkSecrets } from './secret-checks.js';
 import { checkEvolution, checkState } from './state-checks.js';
@@ -39,6 +40,7 @@ export function checkClasses(
   const findings = [
     ...classes.flatMap(checkClass),
     ...checkDeferredCommands(classes),
+    ...checkMisuses(classes),
     ...checkWorkflows(classes),
   ];
   return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];

@@ -41,7 +41,7 @@ function findInMember(member: MemberModel, definitions: Definitions): string | u
 export function hasSecretIndexKey(result: TypeModel, definitions: Definitions): boolean {
   const keys = listEntryTypes(result, definitions)
     .flatMap(getTypeParts)
-    .filter(({ step }) => step === '.key');
+    .filter(({ step }) => step === '.key' || step === '.keys');
   return containsSecret(
     keys.map(({ type }) => type),
     definitions,

@@ -46,7 +46,11 @@ export function createOperation(member: MemberModel, schemas: Schemas): Operatio
   if (kind === 'rpc')
     throw new InvariantViolation(`${member.name} is a method of a service, not an operation of a machine`);
   if (kind === 'index')
-    return { id: getOperationId(member), name: member.name, ...createIndexQuery(member, schemas) };
+    return {
+      id: getOperationId(member),
+      name: member.name,
+      ...createIndexQuery(member, schemas, isCounted(member)),
+    };
   return {
     id: getOperationId(member),
     name: member.name,
@@ -56,6 +60,8 @@ export function createOperation(member: MemberModel, schemas: Schemas): Operatio
     result: schemas.of(member.result),
   };
 }
+
+const isCounted = ({ decorators }: MemberModel): boolean => decorators[0]?.isCounted === true;
 
 export function createServiceMethod(member: MemberModel, schemas: Schemas): ServiceMethod {
   const at = member.parameters.findIndex(({ isStream }) => isStream);

@@ -285,12 +285,13 @@ function findReturnedExpressions(body: Node | undefined): readonly Node[] {
 /** Reads the options of a decorator, as far as they are literals. */
 export function readDecoratorOptions(
   decorator: Decorator,
-): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'admitsUsers'> {
+): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'admitsUsers' | 'isCounted'> {
   return {
     consistency: readOption(decorator, 'consistency', findText),
     was: readOption(decorator, 'was', findText),
     internal: readOption(decorator, 'internal', findBoolean),
     admitsUsers: readOption(decorator, 'roles', mayNameUsers),
+    ...(readOption(decorator, 'countPrefix', () => true).kind === 'given' && { isCounted: true }),
   };
 }
 

@@ -11,7 +11,11 @@ import {
 import { type CodeModel, isIndexMember, type NamedMachine } from '../model.js';
 import { classifyTables, findStateLosses } from './losses.js';
 
-export type CurrentMachine = CurrentClass & { readonly model: NamedMachine };
+export type CurrentMachine = CurrentClass & {
+  readonly model: NamedMachine;
+  /** The result of `hashLinks`. */
+  readonly links: Fingerprint;
+};
 
 interface MigrationOptions {
   /** Whether the class equals its last release, apart from migrations. */

@@ -6,6 +6,7 @@
  *
  * - `plan.ts` places a class after its releases: its number and its ID. `migrations.ts` decides its version.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
+ * - `links.ts` records the operations that a class calls with `ref`.
  * - `services.ts` records and checks the service methods that the releases of workflows call.
  * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
@@ -146,6 +147,7 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[], b
   const fingerprint = {
     ...now.model.code.fingerprint,
     ...hashIndexes(now.model.code, migrations),
+    ...now.links,
     ...(version > 1 && { migration }),
     ...(bundle !== undefined && { [BUNDLE_PART]: bundle }),
   };

@@ -7,6 +7,7 @@
  *
  * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
+ * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
 import { hashSource, INDEX_PART, toTableIndexPart } from 'decoraft/internal/protocol';
@@ -20,10 +21,12 @@ import {
   isIndexMember,
   type MachineModel,
   type MemberModel,
+  type Misuse,
 } from '../../model.js';
 import type { ClassChain } from '../class-chain.js';
 import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
+import { hasListAsEntityKey, hasListAsRowKey, listOptions, readIndexOptions } from './index-declarations.js';
 import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
 import { OpaqueModules } from './modules.js';
@@ -36,6 +39,8 @@ export const NO_CODE: CodeModel = {
   indexed: {},
   queries: '',
   defers: [],
+  links: [],
+  misuses: [],
   serviceUses: [],
   takesArguments: false,
   sources: {},
@@ -94,10 +99,15 @@ export class FingerprintReader {
     const sources = [...files]
       .filter(({ text }) => !text.startsWith(GENERATED_MARK))
       .map(({ fileName, text }) => [fileName, hashSource(text)]);
+    const indexes = readIndexDeclarations(machine, members, bindings.checker);
+    const links = listLinks(units, whole.units);
     return {
-      fingerprint: Object.fromEntries(
-        [...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash]),
-      ),
+      fingerprint: {
+        ...Object.fromEntries([...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash])),
+        ...indexes.parts,
+      },
+      links,
+      misuses: [...indexes.misuses, ...(links.length > 0 ? findMisplacedRefs(machine, members, graph) : [])],
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
       indexed: Object.fromEntries(
         [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),
@@ -173,9 +183,13 @@ function listTableParts(
   members: Members,
   graph: Graph,
 ): readonly (readonly [string, Closure])[] {
+  const indexes = findTableIndexes(table, members);
+  return Array.from(indexes, ([name, node]) => [toTableIndexPart(table, name), graph.close([node])]);
+}
+
+function findTableIndexes(table: string, members: Members): ReadonlyMap<string, ts.Node> {
   const call = members.find(table).find(ts.isPropertyDeclaration)?.initializer;
-  const indexes = call && ts.isCallExpression(call) ? readIndexes(call) : undefined;
-  return Array.from(indexes ?? [], ([name, node]) => [toTableIndexPart(table, name), graph.close([node])]);
+  return (call && ts.isCallExpression(call) && readIndexes(call)) || new Map();
 }
 
 /** Returns `static access`, and the members that it may use: it receives the machine as an argument. */
@@ -203,11 +217,62 @@ function closeClass(members: Members, graph: Graph): Closure {
   return { ...closure, hash: digest(members.className, names, closure.hash) };
 }
 
-function listOptions(member: ts.Node): readonly ts.Node[] {
-  const decorators = (ts.canHaveDecorators(member) && ts.getDecorators(member)) || [];
-  return decorators.flatMap(({ expression }) =>
-    ts.isCallExpression(expression) ? expression.arguments : [],
-  );
+/** Returns each link once. It is logged if any code that can affect the state makes the call. */
+function listLinks(logged: readonly Unit[], all: readonly Unit[]): CodeModel['links'] {
+  const links = new Map<string, CodeModel['links'][number]>();
+  for (const unit of [...all, ...logged])
+    for (const link of unit.links)
+      links.set(`${link.receiver}.${link.method}`, { ...link, isLogged: logged.includes(unit) });
+  return [...links.values()];
+}
+
+/** Returns the members that use `ref`, although replicas run them at different moments. */
+function findMisplacedRefs(
+  { members: operations, state }: Machine,
+  members: Members,
+  graph: Graph,
+): readonly Misuse[] {
+  const names = [
+    ...[
+      '',
+      'snapshot',
+      'restore',
+      'restored',
+      'migrate',
+      'migrateRows',
+      ...(members.isWorkflow ? ['run'] : []),
+    ],
+    ...operations.filter(isIndexMember).map(({ name }) => name),
+    ...state.fields.map(({ name }) => name),
+  ];
+  return names
+    .filter((name) => graph.close(members.find(name)).units.some(({ links }) => links.length > 0))
+    .map((name) => ({ code: 'ref-misplaced', member: name || 'constructor' }));
+}
+
+/** Returns the parts of the fingerprint for the options of all indexes, and the mistakes in their declarations. */
+function readIndexDeclarations(
+  { members: operations, state }: Machine,
+  members: Members,
+  checker: ts.TypeChecker,
+) {
+  const misuses: Misuse[] = [];
+  const parts: Record<string, string> = {};
+  for (const { name } of operations.filter(isIndexMember)) {
+    const declarations = members.find(name);
+    // An override without a decorator keeps the options.
+    const decorated = declarations.find((node) => ts.canHaveDecorators(node) && ts.getDecorators(node));
+    const options = decorated ? readIndexOptions(name, decorated, checker) : {};
+    Object.assign(parts, options);
+    if (!options) misuses.push({ code: 'index-option', member: name });
+    if (declarations.some((node) => hasListAsEntityKey(node, checker)))
+      misuses.push({ code: 'index-key-list', member: name });
+  }
+  for (const { name: table } of state.fields.filter(({ isTable }) => isTable))
+    for (const [name, node] of findTableIndexes(table, members))
+      if (hasListAsRowKey(node, checker))
+        misuses.push({ code: 'index-key-list', member: `${table}.${name}` });
+  return { misuses, parts };
 }
 
 /** Code that runs at load time, with the variables that it reaches. */

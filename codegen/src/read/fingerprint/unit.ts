@@ -1,4 +1,4 @@
-import { RESUME } from 'decoraft/internal/protocol';
+import { type Link, LIST_KEYS, RESUME, UNKNOWN_LINK } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import type { ServiceUse } from '../../model.js';
@@ -34,6 +34,8 @@ export class Unit implements Route {
   readonly names = new Set<string>();
   /** See `CodeModel.defers`. */
   readonly defers: string[] = [];
+  /** See `CodeModel.links`. */
+  readonly links: Pick<Link, 'method' | 'receiver'>[] = [];
   readonly serviceUses: ServiceUse[] = [];
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
@@ -140,6 +142,9 @@ export class Unit implements Route {
   #writeBinding(binding: Binding): void {
     if (binding.kind === 'source') return this.#writeDeclared(binding.symbol, binding.declarations);
     this.#tokens.push(`${binding.kind} ${binding.name}`);
+    // The code passes `ref` itself on, so it may call any class.
+    if (binding.kind === 'decoraft' && binding.name === 'ref')
+      this.links.push({ receiver: UNKNOWN_LINK, method: UNKNOWN_LINK });
     if (binding.kind !== 'opaque') return;
     const module = this.#context.modules.read(binding.specifier, binding.importer);
     this.modules.push(module);
@@ -240,18 +245,35 @@ export class Unit implements Route {
     return true;
   }
 
-  /** Writes `this.send(Receiver, …).command`, without the code of the receiver. */
+  /** Writes `this.send(Receiver, …).command` or `ref(Receiver, …).method`, without the code of the receiver. */
   #writeMessage(call: ts.Node, command?: ts.MemberName): boolean {
-    if (!this.#isOwnCall(call, 'send')) return false;
+    if (!ts.isCallExpression(call)) return false;
+    const verb = this.#findRef(call.expression) ?? (this.#isOwnCall(call, 'send') && 'send');
+    // The result of `exists` is not a receiver, so its properties are ordinary ones.
+    if (!verb || (verb === 'ref.exists' && command)) return false;
     const { checker } = this.#context.bindings;
     const [receiver, ...address] = call.arguments;
     const symbol = receiver && checker.getTypeAtLocation(receiver).getSymbol();
     const type = symbol && checker.getDeclaredTypeOfSymbol(symbol);
     const name = command ? ((type && findFirstName(type, command.text)) ?? command.text) : '*';
-    this.defers.push(`${symbol?.name ?? ''}.${name}`);
-    this.#tokens.push(`send ${name} ${address.length}`);
+    const method = verb === 'ref.exists' ? LIST_KEYS.name : name;
+    if (verb === 'send') this.defers.push(`${symbol?.name ?? ''}.${name}`);
+    else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
+    this.#tokens.push(`${verb} ${name} ${address.length}`);
     address.forEach(this.#write);
     return true;
+  }
+
+  /** Returns `ref`, `ref.asSystem` or `ref.exists` if a node is that function of Decoraft. */
+  #findRef(callee: ts.Expression): string | undefined {
+    const isRef = (node: ts.Node): boolean => {
+      const binding = this.#context.bindings.resolve(unwrap(node));
+      return binding?.kind === 'decoraft' && binding.name === 'ref';
+    };
+    if (isRef(callee)) return 'ref';
+    return ts.isPropertyAccessExpression(callee) && isRef(callee.expression)
+      ? `ref.${callee.name.text}`
+      : undefined;
   }
 
   /** Writes `this.schedule(delayMs, 'command', …)` with the first name of the command. */
@@ -347,7 +369,7 @@ function isRequired(node: ts.Node): node is ts.StringLiteralLike {
 }
 
 /** Returns the values of an option in the decorators of a member. */
-function findOption(member: ts.Node, name: string): readonly ts.ObjectLiteralElementLike[] {
+export function findOption(member: ts.Node, name: string): readonly ts.ObjectLiteralElementLike[] {
   return ((ts.canHaveDecorators(member) && ts.getDecorators(member)) || [])
     .flatMap(({ expression }) =>
       ts.isCallExpression(expression) ? expression.arguments.filter(ts.isObjectLiteralExpression) : [],

@@ -12,6 +12,7 @@ export type NextStep =
 export const NEXT_STEP = {
   InvalidArgument: 'fix the call',
   NotFound: 'fix the call',
+  AlreadyExists: 'fix the call',
   Unimplemented: 'fix the call',
   SchemaMismatch: 'fix the call',
   CommandRejected: 'fix the call',

@@ -15,6 +15,7 @@ const STATUS_BY_STEP: Readonly<Record<NextStep, number>> = {
 const STATUS_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   PermissionDenied: 403,
   NotFound: 404,
+  AlreadyExists: 409,
   CommandRejected: 409,
   // Not 429 as in gRPC, because clients and proxies would repeat the call.
   ResourceExhausted: 422,

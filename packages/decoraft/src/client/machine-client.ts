@@ -3,7 +3,9 @@ import {
   type Consistency,
   getStrongerConsistency,
   isConsistency,
+  type IndexPage,
   isIndex,
+  toCountRange,
   LIST_KEYS,
   type Operation,
   parseTable,
@@ -212,7 +214,12 @@ export abstract class MachineClient {
       ),
     };
     const bind = (operation: string): BoundMethod =>
-      Object.assign((range: unknown) => this.query(operation, [range]), { client, operation });
+      Object.assign((range: unknown) => this.query(operation, [range]), {
+        client,
+        operation,
+        count: async (prefix: unknown) =>
+          (await this.query<IndexPage>(operation, [toCountRange(prefix)])).count,
+      });
     return { ...client, ...Object.fromEntries(indexes.map(({ name }) => [name, bind(name)])) };
   }
 

@@ -39,6 +39,7 @@ export {
 } from '../dashboard/index.js';
 export {
   canonicalKey,
+  type IndexEntries,
   type IndexEntry,
   type InputSchema,
   isRejected,
@@ -57,12 +58,14 @@ export {
   type CommandOptions,
   type DeepReadonly,
   derived,
+  type EntityRef,
   event,
   type EventSource,
   field,
   index,
   qry,
   type QueryOptions,
+  ref,
   type RowMigrations,
   type ServiceStepOptions,
   signal,

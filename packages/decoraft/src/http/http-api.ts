@@ -25,7 +25,9 @@ import {
   IDEMPOTENCY_KEY,
   isWorkflow,
   KEYS_NAME,
+  isIndex,
   LIST_ENTITIES,
+  spreadRange,
   listApiOperations,
   machineId,
   MAX_IDEMPOTENCY_KEY_LENGTH,
@@ -252,7 +254,7 @@ export class HttpApi implements HttpHandlers {
     checkMethod(request, methods);
     const kind = target.group ? (operation.kind as OperationKind) : 'rpc';
     const intake = pass.admitHead(access, { kind, target: target.name, method: operation.name });
-    let args = await readArguments(exchange, route, intake);
+    let args = await (isIndex(operation) ? readRange : readArguments)(exchange, route, intake);
     // Requests share a session, in which each refused command makes all later ones repeat.
     if (kind === 'cmd')
       pass.measure(() => checkArguments(operation, target.types, args, `${target.name}.${operation.name}`));
@@ -317,7 +319,7 @@ class Routes {
       const toRoute = (operation: ApiOperation) => ({
         target,
         operation,
-        methods: getHttpMethods(operation, target.types),
+        methods: getHttpMethods(isIndex(operation) ? spreadRange(operation) : operation, target.types),
         access: target.getAccess(operation),
       });
       const routes = new Map<unknown, Route>();
@@ -352,12 +354,14 @@ class Routes {
       ?.find(({ target }) => group === undefined || target.group?.group === group);
     if (!found) return undefined;
     const entity = found.target.kind === 'entities' && others.length === 2 ? others.shift() : undefined;
-    const isComplete = others.length === (found.target.kind === 'entities' && entity === undefined ? 0 : 1);
-    const routes = isComplete ? found.routes : undefined;
+    const routes = others.length <= 1 ? found.routes : undefined;
     // The ID of a renamed operation is that of its first name, so that URL stays valid.
     const route = routes?.get(others[0]) ?? routes?.get(operationId(others[0] ?? ''));
-    if (!route) {
-      const hint = found.target.kind === 'entities' ? `use ${API_PATH}/${name}/KEY/METHOD, or ` : '';
+    const needsEntity =
+      found.target.kind === 'entities' && others.length === 1 && !(route && isIndex(route.operation));
+    if (!route || needsEntity !== (entity !== undefined)) {
+      const base = `${API_PATH}/${name}`;
+      const hint = found.target.kind === 'entities' ? `use ${base}/KEY/METHOD or ${base}/INDEX, or ` : '';
       throw createPathError(path, hint);
     }
     if (entity !== undefined) checkEntityKey(name, entity);
@@ -412,6 +416,14 @@ async function readArguments(
   return parse(bytes, () => readJson({ bytes, contentType }, operation, types));
 }
 
+/** Returns the only argument of an index. A range refuses filters that are `undefined`, so those are left out. */
+async function readRange(exchange: Exchange, route: Route, intake: Intake): Promise<readonly unknown[]> {
+  const operation = spreadRange(route.operation);
+  const values = await readArguments(exchange, { ...route, operation }, intake);
+  const options = operation.parameters.map(({ name }, at) => [name, values[at]] as const);
+  return [Object.fromEntries(options.filter(([, value]) => value !== undefined))];
+}
+
 /** A client that has not requested a stream would wait forever for its end. */
 function isStream({ awaited, operation: { kind, name }, request }: ApiCall): boolean {
   if (awaited || kind === 'cmd' || kind === 'unary') return false;
@@ -464,8 +476,16 @@ function getFirstName({ formerNames, name }: ServedTarget): string {
   return formerNames?.[0] ?? name;
 }
 
-function toMachineCall({ args, entity, operation: { id, name }, target }: ApiCall): MachineCall {
-  return { machine: getFirstName(target), operation: id, name, args, key: entity };
+function toMachineCall({ args, entity, operation, target }: ApiCall): MachineCall {
+  const { id, name } = operation;
+  return {
+    machine: getFirstName(target),
+    operation: id,
+    name,
+    args,
+    key: entity,
+    isIndex: isIndex(operation),
+  };
 }
 
 function encodeCall({ args, operation, target }: ApiCall): Call {

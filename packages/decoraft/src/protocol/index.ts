@@ -225,6 +225,7 @@ export {
   IDEMPOTENCY_KEY,
   listApiOperations,
   LIST_ENTITIES,
+  spreadRange,
 } from './openapi.js';
 export {
   checkNamedSelection,
@@ -279,7 +280,17 @@ export {
   type ResolveMessagesProposal,
   writeMessageSelection,
 } from './messages.js';
-export type { RepairProposal, RepairResponse, RepairResult, RepairStatus, RowRepair } from './repairs.js';
+export {
+  type LinkedRepairProposal,
+  listRepairs,
+  MAX_LINKED_REPAIRS,
+  MAX_REPAIR_BYTES,
+  type RepairProposal,
+  type RepairResponse,
+  type RepairResult,
+  type RepairStatus,
+  type RowRepair,
+} from './repairs.js';
 export {
   type EntityAddress,
   type EraseProposal,
@@ -288,6 +299,7 @@ export {
   MAX_ERASED_ENTITIES,
 } from './erasures.js';
 export * from './indexes.js';
+export * from './links.js';
 export * from './pages.js';
 export {
   ADVANCE,

@@ -8,6 +8,7 @@ import {
   DecoraftError,
   getDetail,
   KEY_FILTERS,
+  type KeyPrefix,
   type KeyRange,
   type OrderedKey,
   type PageRequest,
@@ -22,32 +23,56 @@ export const INDEX_RANGE = '$range';
 /** Precedes the name of an index in a fingerprint. */
 export const INDEX_PART = 'index ';
 
+/** Precedes the name of a unique index in a fingerprint. */
+export const UNIQUE_PART = 'unique ';
+/** Precedes the name of an index that counts its entries. The value of this part is the option `countPrefix`. */
+export const COUNT_PART = 'count ';
+/** The highest value of the option `countPrefix`. */
+export const MAX_COUNT_PREFIX = 8;
+
 /** The result of an `@index` method. The `value` takes at most 1,000 encoded bytes. */
 export type IndexEntry<Key extends OrderedKey, Value> = { readonly key: Key; readonly value: Value };
 
-type AnyEntry = { readonly key: unknown } | undefined;
+/** The result of an `@index` method that lists an entity under up to 1,000 keys, such as its tags. */
+export type IndexEntries<Key extends OrderedKey, Value> = {
+  readonly keys: readonly Key[];
+  readonly value: Value;
+};
+
+export type AnyIndexEntry = { readonly key: unknown } | { readonly keys: readonly unknown[] } | undefined;
+
+/** An entry as a page has it: with one key. */
+export type ListedEntry<Entry> = Entry extends { readonly keys: readonly (infer Key)[] }
+  ? Omit<Entry, 'keys'> & { readonly key: Key }
+  : Extract<Entry, { readonly key: unknown }>;
+
+export type IndexPrefix<Entry extends AnyIndexEntry> = KeyPrefix<ListedEntry<Entry>['key']> | readonly [];
 
 /** Selects a page of an index. `after` takes the `next` of the page before. */
-export type IndexRange<Entry extends AnyEntry = { key: OrderedKey }> = KeyRange<
-  NonNullable<Entry>['key'],
+export type IndexRange<Entry extends AnyIndexEntry = { key: OrderedKey }> = KeyRange<
+  ListedEntry<Entry>['key'],
   string
 > &
   PageRequest & {
     /** Accepts a page with {@link IndexPage.isIncomplete}. By default, the call fails instead. */
     readonly allowIncomplete?: boolean | undefined;
+    /** Adds {@link IndexPage.count}. The index must count the `prefix`, and the range may have no other filter. */
+    readonly count?: boolean | undefined;
   };
 
 /** Entries in the order of their keys, then of their entities. */
-export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unknown>> {
+export interface IndexPage<Entry extends AnyIndexEntry = IndexEntry<OrderedKey, unknown>> {
   /**
    * May be fewer than the limit although more follow: above 1 MB, and shortly after a split. A `key` has only the
    * first 400 bytes of a longer string.
    */
-  readonly items: readonly (NonNullable<Entry> & { readonly entity: string })[];
+  readonly items: readonly (ListedEntry<Entry> & { readonly entity: string })[];
   /** The end of this page, if the range continues. Pass it as `after` for the next page. */
   readonly next?: string;
   /** Set while the index lacks an entity, in any range, because its code threw when the index was built. */
   readonly isIncomplete?: true;
+  /** The number of all entries with the prefix, if the range has asked for it. */
+  readonly count?: number;
 }
 
 /**
@@ -57,7 +82,11 @@ export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unkno
  *   an invalid range, or a cursor from before a release has changed the index; `Internal` if it lacks an entity,
  *   unless the range has `allowIncomplete`.
  */
-export type IndexQuery<Entry extends AnyEntry> = (range: IndexRange<Entry>) => Promise<IndexPage<Entry>>;
+export interface IndexQuery<Entry extends AnyIndexEntry> {
+  (range: IndexRange<Entry>): Promise<IndexPage<Entry>>;
+  /** Returns the number of entries with a prefix, which may have up to `IndexOptions.countPrefix` parts. */
+  count(prefix?: IndexPrefix<Entry>): Promise<number>;
+}
 
 /** Positions have one byte per character, and sort like the entries. */
 export type PartItem = readonly [position: string, entity: string, key: OrderedKey, value: Uint8Array];
@@ -70,6 +99,8 @@ export interface PartPage {
   /** The last position that the part has read; `null` if that was the whole range. */
   readonly end: string | null;
   readonly isIncomplete: boolean;
+  /** This part's share of {@link IndexPage.count}. */
+  readonly count?: number;
   /** The groups that held the other entities at the same moment, so that each entity counts exactly once. */
   readonly children: readonly ChildGroup[];
 }
@@ -80,7 +111,7 @@ export function isIndex({ parameters }: Pick<Operation, 'parameters'>): boolean 
 
 const RANGE_OPTIONS: SelectionOptions = {
   filters: KEY_FILTERS,
-  others: ['after', 'through', 'reverse', 'limit', 'allowIncomplete'],
+  others: ['after', 'through', 'reverse', 'limit', 'allowIncomplete', 'count'],
 };
 
 /**
@@ -102,7 +133,7 @@ export const isBuilding = (thrown: unknown): boolean => getDetail(thrown, 'isBui
 /** @throws DecoraftError `Unavailable` while the parts have different code; `Internal` if one lacks an entity. */
 export function mergePages(
   parts: readonly PartPage[],
-  { allowIncomplete, limit, reverse }: IndexRange,
+  { allowIncomplete, count, limit, reverse }: IndexRange,
   decode: (value: Uint8Array) => unknown,
 ): IndexPage {
   if (parts.some(({ id }) => id !== parts[0]!.id))
@@ -124,5 +155,19 @@ export function mergePages(
     items: items.slice(0, limit).map(([, entity, key, value]) => ({ entity, key, value: decode(value) })),
     ...(last !== undefined && { next: formatCursor(parts[0]!.id, last) }),
     ...(isIncomplete && { isIncomplete }),
+    ...(count && { count: sumCounts(parts) }),
   };
 }
+
+function sumCounts(parts: readonly PartPage[]): number {
+  const sum = parts.reduce((total, { count = NaN }) => total + count, 0);
+  if (!Number.isNaN(sum)) return sum;
+  throw new DecoraftError(
+    'InvalidArgument',
+    'the index does not count its entries; give it the option countPrefix',
+  );
+}
+
+/** Returns the range for `IndexQuery.count`. */
+export const toCountRange = (prefix: unknown = []): IndexRange =>
+  ({ prefix, limit: 1, count: true }) as IndexRange;

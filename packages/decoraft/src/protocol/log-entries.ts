@@ -25,7 +25,14 @@ import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelecti
 import { type EraseProposal, readErasure, writeErasure } from './erasures.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readMany } from './read-many.js';
-import { readRepair, type RepairProposal, writeRepair } from './repairs.js';
+import {
+  type LinkedRepairProposal,
+  readLinkedRepair,
+  readRepair,
+  type RepairProposal,
+  writeLinkedRepair,
+  writeRepair,
+} from './repairs.js';
 import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
 /**
@@ -51,6 +58,7 @@ export type Proposal =
   | HoldUpgradesProposal
   | ResolveMessagesProposal
   | RepairProposal
+  | LinkedRepairProposal
   | EraseProposal
   | ServiceReplyProposal
   | PauseProposal
@@ -290,6 +298,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   delivered: 18,
   'resolve-messages': 19,
   repair: 45,
+  'linked-repair': 46,
   erase: 64,
   'user-turns': 20,
   pause: 50,
@@ -379,6 +388,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       ).finish();
     case 'repair':
       return writeRepair(writer, proposal).finish();
+    case 'linked-repair':
+      return writeLinkedRepair(writer, proposal).finish();
     case 'erase':
       return writeErasure(writer, proposal).finish();
     case 'pause':
@@ -474,6 +485,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       };
     case 'repair':
       return readRepair(reader);
+    case 'linked-repair':
+      return readLinkedRepair(reader);
     case 'erase':
       return readErasure(reader);
     case 'pause':

@@ -51,11 +51,15 @@ export const LIST_ENTITIES: ApiOperation = {
   description: `Lists the first ${MAX_LISTED_KEYS} keys that start with \`prefix\` and follow \`after\`.`,
 };
 
-/** Leaves out internal operations, indexes, and methods that receive a stream. */
+/** Leaves out internal operations, and methods that receive a stream. */
 export function listApiOperations({ operations }: ApiTarget): readonly ApiOperation[] {
-  return operations.filter(
-    (operation) => !('internal' in operation) && !('source' in operation) && !isIndex(operation),
-  );
+  return operations.filter((operation) => !('internal' in operation) && !('source' in operation));
+}
+
+/** Returns the query of an index with the options of its range as parameters, so that a URL can name each. */
+export function spreadRange(index: ApiOperation): ApiOperation {
+  const range = index.parameters[0]!.schema as ObjectSchema;
+  return { ...index, parameters: range.properties };
 }
 
 /** Describes `run` and `result` of a workflow: `start` and `status` that respond when the run has ended. */
@@ -216,11 +220,12 @@ class TargetDescriber {
     const base = `${API_PATH}/${encodeURIComponent(name)}`;
     const [prefix, parameters] = kind === 'entities' ? [`${base}/{entity}`, [ENTITY]] : [base, []];
     const paths = [...listApiOperations(this.#target), ...listRunOperations(this.#target)].map(
-      (operation) =>
-        [
-          `${prefix}/${encodeURIComponent(operation.name)}`,
-          this.#describePath(operation, parameters),
-        ] as const,
+      (operation) => {
+        const path = encodeURIComponent(operation.name);
+        if (isIndex(operation))
+          return [`${base}/${path}`, this.#describePath(spreadRange(operation), [])] as const;
+        return [`${prefix}/${path}`, this.#describePath(operation, parameters)] as const;
+      },
     );
     for (const [component, schema] of this.#objects) this.#schemas.set(component, this.#describe(schema));
     if (kind !== 'entities') return paths;

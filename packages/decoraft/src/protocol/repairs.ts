@@ -1,5 +1,5 @@
 /** An operator replaces the state of one entity. `state-machine/features/repair/` has the overview. */
-import type { ByteReader, ByteWriter } from '../base/index.js';
+import { ByteReader, ByteWriter } from '../base/index.js';
 import type { MachineId } from './ids.js';
 import { readMany } from './read-many.js';
 
@@ -31,6 +31,20 @@ export interface RepairProposal {
   readonly rows: readonly RowRepair[];
 }
 
+/** The most bytes of one entry with repairs. */
+export const MAX_REPAIR_BYTES = 8 * 2 ** 20;
+/** The group stores linked repairs without a break, so that no query sees a part of them. */
+export const MAX_LINKED_REPAIRS = 5_000;
+
+/** The repairs of entities that transactions have changed together. All of them apply, or none. */
+export interface LinkedRepairProposal {
+  readonly kind: 'linked-repair';
+  readonly repairs: readonly RepairProposal[];
+}
+
+export const listRepairs = (proposal: LinkedRepairProposal | RepairProposal): readonly RepairProposal[] =>
+  proposal.kind === 'repair' ? [proposal] : proposal.repairs;
+
 /** `changed`: the entity no longer has the state that the operator saw, and was left alone. */
 export type RepairStatus = 'repaired' | 'changed';
 
@@ -60,5 +74,18 @@ export function readRepair(reader: ByteReader): RepairProposal {
     clearsTables: reader.u8() === 1,
     rows: readMany(reader, () => ({ table: reader.text(), key: reader.bytes(), value: reader.bytes() })),
     ...(reader.remaining > 0 && { seenHash: reader.text() }),
+  };
+}
+
+export function writeLinkedRepair(writer: ByteWriter, { repairs }: LinkedRepairProposal): ByteWriter {
+  writer.u32(repairs.length);
+  for (const repair of repairs) writer.bytes(writeRepair(new ByteWriter(), repair).finish());
+  return writer;
+}
+
+export function readLinkedRepair(reader: ByteReader): LinkedRepairProposal {
+  return {
+    kind: 'linked-repair',
+    repairs: readMany(reader, () => readRepair(new ByteReader(reader.bytes()))),
   };
 }

@@ -34,9 +34,11 @@ export { createSortedMap, MemoryDatabase, scanMap, type SortedMap } from './memo
 export {
   decodeKey,
   encodeKey,
+  encodePrefix,
   type KeyKind,
   hashString,
   type KeySpace,
+  listPrefixes,
   mayBeShortened,
   toRowRange,
 } from './ordered-keys.js';

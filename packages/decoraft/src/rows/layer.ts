@@ -18,6 +18,8 @@ export interface RowSource {
 export interface DeferredRow {
   /** Must be called before the source of the value changes. Saves the row if an open view includes it. */
   prepareChange(): void;
+  /** Whether an open view includes the row. */
+  isInView(): boolean;
   /** Encodes and writes the value, which ends the deferral. Returns its weight in the write buffer. */
   save(): number;
 }

@@ -53,6 +53,26 @@ export function encodeKey(key: unknown, place: string, kind: KeyKind = 'table'):
   return encodeParts(key, place, kind) + (Array.isArray(key) ? TUPLE_END : SCALAR_END);
 }
 
+/** Returns the bytes with which the keys of an index begin that have this prefix, and its number of parts. */
+export function encodePrefix(
+  prefix: unknown,
+  place: string,
+): { readonly bytes: RowKey; readonly length: number } {
+  return { bytes: encodeParts(prefix, place, 'index'), length: Array.isArray(prefix) ? prefix.length : 1 };
+}
+
+/** Returns the bytes of each prefix of an encoded key with up to `maxLength` parts, beginning with the empty one. */
+export function listPrefixes(key: RowKey, maxLength: number): readonly RowKey[] {
+  const prefixes = [''];
+  for (let at = 0; prefixes.length <= maxLength && at < key.length - 1;) {
+    const tag = key[at];
+    if (tag === STRING) at = key.indexOf('\0', at) + 1;
+    else at += tag === NUMBER ? 9 : 1;
+    prefixes.push(key.slice(0, at));
+  }
+  return prefixes;
+}
+
 /** Whether {@link decodeKey} may return only the start of a string. Rarely true for other keys too. */
 export function mayBeShortened(encoded: RowKey): boolean {
   return HASH.test(encoded);

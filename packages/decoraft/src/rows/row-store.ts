@@ -78,8 +78,9 @@ export class RowStore {
     // An empty row lists the key meanwhile.
     else this.#top.set(key, NO_BYTES);
     const row: DeferredRow = {
+      isInView: () => this.#layers.length > 1 && !this.#top.deferred.has(key),
       prepareChange: () => {
-        if (this.#layers.length > 1 && !this.#top.deferred.has(key)) row.save();
+        if (row.isInView()) row.save();
       },
       save: () => {
         const layer = this.#findDeferring(key)!;

@@ -16,6 +16,7 @@ import {
   isIndex,
   LIST_KEYS,
   mergePages,
+  toCountRange,
   type PartPage,
   type Operation,
   type OperationId,
@@ -266,7 +267,7 @@ class MachineDriver implements TestMachineControls {
         ]),
       );
     if (!machine.entityOptions) return createMethods();
-    const bindIndex = (index: Operation) => (range: unknown) => {
+    const readPage = (index: Operation, range: unknown) => {
       checkIndexRange(range, `${machine.name}.${index.name}`);
       return mergePages(
         [this.#showBugs(() => this.#call(machine, index, [range])) as PartPage],
@@ -274,6 +275,10 @@ class MachineDriver implements TestMachineControls {
         decodeValue,
       );
     };
+    const bindIndex = (index: Operation) =>
+      Object.assign((range: unknown) => readPage(index, range), {
+        count: (prefix: unknown) => readPage(index, toCountRange(prefix)).count,
+      });
     return {
       get: (key: string) => createMethods(key),
       keys: () => this.#call(machine, LIST_KEYS, ['', '']),

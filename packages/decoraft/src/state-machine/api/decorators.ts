@@ -70,7 +70,22 @@ export interface CommandOptions extends OperationOptions, InputOptions {}
 
 export type SubscriptionOptions = OperationOptions;
 
-export interface IndexOptions {
+/** The options that the indexes of entities and of tables share. For an `@index`, they must be literals. */
+export interface IndexConstraints {
+  /**
+   * If true, no two entities or rows may have the same key. A command that would take the key of another fails with
+   * `AlreadyExists`, whose `data.index` is the name of the index. While such an index is being built, commands that
+   * add a key fail with `Unavailable`. Duplicates from before stay, and are reported.
+   */
+  readonly unique?: boolean;
+  /**
+   * Makes `count` work for prefixes with up to this many parts, from 0 to 8. With 0, only the whole index is counted.
+   * Each counted length adds a write to the commands that change such a prefix.
+   */
+  readonly countPrefix?: number;
+}
+
+export interface IndexOptions extends IndexConstraints {
   /**
    * The users that may list the index, whatever the `access` of the class. By default none: only the secret and the
    * roles `decoraft:backend` and `decoraft:admin` may. A refused call fails with `PermissionDenied`.
@@ -97,7 +112,7 @@ export type DerivedOptions = Readonly<Record<string, never>>;
 export type TagKind = OperationKind | 'index' | 'derived' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
-export interface MemberTag extends OperationOptions, IndexOptions {
+export interface MemberTag extends OperationOptions, Pick<IndexOptions, 'access'> {
   readonly kind: TagKind;
   readonly member: string;
   readonly input?: InputSchemas;
@@ -132,7 +147,8 @@ export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
 /**
  * A method of an entity that returns its entry in a sorted list of all entities, or `undefined` to leave it out.
  * It runs at the end of every command, and can only read the state. If it throws, or its key or value is invalid,
- * the command fails with `CommandRejected`. A new or changed index is built in the background.
+ * the command fails with `CommandRejected`. A new or changed index is built in the background. To list an entity
+ * several times, as under each of its tags, return `{ keys, value }`.
  *
  * @example
  * ```ts

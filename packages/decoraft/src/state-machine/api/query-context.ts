@@ -14,13 +14,18 @@ export class QueryCaller {
   }
 
   run<Result>(query: () => Result): Result {
-    // oxlint-disable-next-line no-this-alias -- Queries are synchronous.
-    running = this;
-    try {
-      return query();
-    } finally {
-      running = undefined;
-    }
+    return runAsCaller(this, query);
+  }
+}
+
+/** A command passes no caller. It must use this too, because a time limit may end its nested query without `finally`. */
+export function runAsCaller<Result>(caller: QueryCaller | undefined, work: () => Result): Result {
+  const outer = running;
+  running = caller;
+  try {
+    return work();
+  } finally {
+    running = outer;
   }
 }
 

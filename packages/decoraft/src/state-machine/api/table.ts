@@ -6,6 +6,7 @@ import {
   type Secret,
 } from '../../base/index.js';
 import { findCurrentRealm, type Realm } from '../realm/realm.js';
+import type { IndexConstraints } from './decorators.js';
 
 /** A value of a table. It is a copy, so only `set` changes the table. */
 export type DeepReadonly<Value> = unknown extends Value
@@ -32,19 +33,29 @@ export type ReadonlyElement<Element> = Element extends readonly (infer Item)[]
 
 type GetIndexKey<Key, Value> = (value: DeepReadonly<Value>, key: Key) => OrderedKey | undefined;
 
+/** A function alone is short for `{ key }`. With `keys`, a row has up to 1,000 entries, such as one for each tag. */
+export type TableIndexOptions<Key, Value> =
+  | GetIndexKey<Key, Value>
+  | (IndexConstraints & { readonly key: GetIndexKey<Key, Value>; readonly keys?: never })
+  | (IndexConstraints & {
+      readonly keys: (value: DeepReadonly<Value>, key: Key) => readonly OrderedKey[];
+      readonly key?: never;
+    });
+
 /** Makes the compiler's error say what is missing. */
-export interface UndeclaredIndexes<Key, Value> extends Record<string, GetIndexKey<Key, Value>> {
+export interface UndeclaredIndexes<Key, Value> extends Record<string, TableIndexOptions<Key, Value>> {
   readonly "the names of the indexes, as in table<Key, Value, 'author' | 'time'>": never;
 }
 
 export interface TableOptions<Key, Value, Index extends string = never> {
   /**
    * Further orders of the rows, by names of at most 100 characters. A function returns the key of a row in its
-   * index, or `undefined` to leave the row out. It may only use its arguments. Rows may share such a key.
+   * index, or `undefined` to leave the row out. It may only use its arguments. Rows may share such a key,
+   * unless the index is `unique`.
    */
   readonly indexes: [Index] extends [never]
     ? UndeclaredIndexes<Key, Value>
-    : Readonly<Record<Index, GetIndexKey<Key, Value>>>;
+    : Readonly<Record<Index, TableIndexOptions<Key, Value>>>;
 }
 
 /** A part of a list that a client reads page by page. */
@@ -76,6 +87,8 @@ export interface TableIndex<Key, Value> {
   page(
     range: TableIndexRange<Key, string> & PageRequest,
   ): TablePage<{ indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }>;
+  /** Returns the number of entries with a prefix of up to `countPrefix` parts. Reads none of them. Throws like {@link range}. */
+  count(prefix?: OrderedKey): number;
 }
 
 /**
@@ -92,7 +105,8 @@ export interface Table<Key extends OrderedKey, Value, Index extends string = nev
   /**
    * Stores a copy of the value, which can be any data that a field can hold.
    *
-   * @throws DecoraftError `InvalidArgument` for other values, and above 1 MiB. The table is unchanged then.
+   * @throws DecoraftError `InvalidArgument` for other values, and above 1 MiB; `AlreadyExists` if another row has one of
+   *   its keys in a unique index. The table is unchanged then.
    */
   set(key: Key, value: DeepReadonly<Value>): void;
   /** Returns whether the row existed. */
@@ -149,6 +163,7 @@ export function table<Key extends OrderedKey, Value, Index extends string = neve
 
 export type AnyTable = Table<OrderedKey, unknown, string>;
 type AnyIndexes = TableOptions<OrderedKey, unknown, string>['indexes'];
+export type AnyIndex = AnyIndexes[string];
 
 /** Returns the rows of a field, if that belongs to the running call. */
 type FindRows = (field: TableField) => AnyTable | undefined;
@@ -216,6 +231,7 @@ export class TableField implements AnyTable {
     return {
       range: (range) => this.#rows.index(name).range(range),
       page: (range) => this.#rows.index(name).page(range),
+      count: (prefix) => this.#rows.index(name).count(prefix),
     };
   }
 

@@ -12,6 +12,7 @@ interface Constructors {
 interface Exchange {
   readonly read: (values: unknown[]) => void;
   readonly write: (values: readonly unknown[]) => void;
+  readonly writeConstructors: (values: readonly unknown[]) => void;
   readonly replacements: unknown[];
 }
 
@@ -25,14 +26,16 @@ let installed: Constructors | undefined;
 
 export function installMethods(constructors: Constructors): void {
   if (constructors === installed) return;
+  const hasMethods = installed !== undefined;
   installed = undefined;
   exchange ??= createExchange();
-  const { read, replacements, write } = exchange;
+  const { read, replacements, write, writeConstructors } = exchange;
   if (!isExchanged) read(originals);
   isExchanged = true;
   replacements[0] = constructors.Date;
   replacements[1] = constructors.Function;
-  write(replacements);
+  // All releases share the methods, so a call from one to another only changes the constructors.
+  (hasMethods ? writeConstructors : write)(replacements);
   installed = constructors;
 }
 
@@ -68,9 +71,11 @@ function createExchange(): Exchange {
     new Function(...parameters, `'use strict'; return (values) => { ${statements.join(';')} };`)(
       ...prototypes,
     );
+  const writes = places.map((place, at) => `${place} = values[${at}]`);
   return {
     read: compile(places.map((place, at) => `values[${at}] = ${place}`)),
-    write: compile(places.map((place, at) => `${place} = values[${at}]`)),
+    write: compile(writes),
+    writeConstructors: compile(writes.slice(0, 2)),
     replacements: groups.flatMap(([, methods]) => Object.values(methods)),
   };
 }

@@ -1,4 +1,4 @@
-/** The time and the random numbers of each kind of call. */
+/** The time, the random numbers and the other entities that each kind of call can use. */
 import { chacha20orig } from '@noble/ciphers/chacha.js';
 import { ByteWriter } from '../../base/index.js';
 
@@ -9,6 +9,26 @@ export interface Sources {
   random(): number;
   /** Fills an array with bytes that no client can predict. Missing if the call has no secret seed. */
   fillSecret?(bytes: Uint8Array): void;
+  /** Serves `ref`. Missing for code that replicas run at different moments, such as a constructor. */
+  readonly entities?: EntityCaller | undefined;
+}
+
+/** An operation that `ref` names. */
+export interface RefTarget {
+  /** The registered name of the receiver. */
+  readonly machine: string;
+  /** The first name of the operation. */
+  readonly method: string;
+  /** Whether the `access` of the receiver must admit the principal. */
+  readonly isGuarded: boolean;
+}
+
+/** See `ref`. The arguments come from the user's code, and are not checked yet. */
+export interface EntityCaller {
+  call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown;
+  exists(machine: string, key: unknown): boolean;
+  list(target: RefTarget, range: unknown): unknown;
+  count(target: RefTarget, prefix: unknown): number;
 }
 
 /** The limit of `crypto.getRandomValues`. */
@@ -20,7 +40,7 @@ const KEYS_BLOCK = 2 ** 31;
 const ZERO_KEY = new Uint8Array(KEY_BYTES);
 
 /** For code whose output enters the log, and which no replica repeats: input schemas. */
-export const PROCESS_SOURCES: Required<Sources> = {
+export const PROCESS_SOURCES: Required<Omit<Sources, 'entities'>> = {
   now: () => Date.now(),
   random: () => Math.random(),
   fillSecret(bytes) {
@@ -41,14 +61,19 @@ export function exchangeSources(sources: Sources): Sources {
 }
 
 /** For code that must give the same result on all replicas, and has no seed. `Math.random` starts again. */
-export function createFixedSources(timeMs: number): Sources {
+export function createFixedSources(timeMs: number, entities?: EntityCaller): Sources {
   let numbers: KeyStream | undefined;
-  return { now: () => timeMs, random: () => (numbers ??= new KeyStream(ZERO_KEY)).nextNumber() };
+  return { now: () => timeMs, random: () => (numbers ??= new KeyStream(ZERO_KEY)).nextNumber(), entities };
 }
 
 /** For a query, which only one node runs. */
-export function createQuerySources(timeMs: number): Sources {
-  return { now: () => timeMs, random: PROCESS_SOURCES.random, fillSecret: PROCESS_SOURCES.fillSecret };
+export function createQuerySources(timeMs: number, entities: EntityCaller): Sources {
+  return {
+    now: () => timeMs,
+    random: PROCESS_SOURCES.random,
+    fillSecret: PROCESS_SOURCES.fillSecret,
+    entities,
+  };
 }
 
 interface SeededCall {
@@ -63,11 +88,13 @@ interface SeededCall {
  */
 export class SeededSources implements Sources {
   readonly now: () => number;
+  readonly entities: EntityCaller | undefined;
   readonly #call: SeededCall;
   #streams: { readonly numbers: KeyStream; readonly secrets: KeyStream } | undefined;
 
-  constructor(call: SeededCall, now: () => number) {
+  constructor(call: SeededCall, now: () => number, entities?: EntityCaller) {
     this.now = now;
+    this.entities = entities;
     this.#call = call;
   }
 

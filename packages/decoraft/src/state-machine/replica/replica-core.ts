@@ -36,6 +36,7 @@ import { LiveResults, type WatchedResult } from './execution/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
 import { copyMachine } from './machines/registration.js';
 import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
+import { Receivers } from './calls/receivers.js';
 import { QueryRunner } from './calls/run-query.js';
 import { UserCalls } from './execution/user-calls.js';
 import {
@@ -151,6 +152,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   // The code that reads and changes it.
   readonly dispatcher: MachineDispatcher;
+  readonly receivers: Receivers;
   readonly checker: CallChecker;
   readonly commands: CommandRunner;
   readonly queries: QueryRunner;
@@ -203,10 +205,12 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.machines = machines;
     this.subscriptions = subscriptions;
     this.dispatcher = dispatcher;
+    this.receivers = new Receivers(common);
     this.checker = new CallChecker({ ...common, sessions });
     this.pins = new PinnedCode(machines);
     this.commands = new CommandRunner({
       ...common,
+      nesting: this,
       pins: this.pins,
       ownSnapshots: this.#ownSnapshots,
       timers,
@@ -222,7 +226,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       indexes,
       views,
       rows: this.rows,
-      getTime: () => this.#time,
+      nesting: this,
     });
     this.upgrades = new Upgrades({ ...common, rows: this.rows });
     this.sections.push(this.upgrades.history.section);

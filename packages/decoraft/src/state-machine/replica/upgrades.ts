@@ -1,6 +1,7 @@
 import { DecoraftError } from '../../base/index.js';
 import {
   encodeOperationTable,
+  findSplitObstacle,
   type MachineDefinition,
   type MachineId,
   type UpgradeMachinesProposal,
@@ -77,6 +78,15 @@ export class Upgrades {
   /** Whether the group must not activate a machine: an operator has removed it, or it has old rows. */
   isBarred(machine: MachineId): boolean {
     return this.#machines.isRemoved(machine) || this.#options.rows.hidden.has(machine);
+  }
+
+  /** Describes the first class that keeps the group from being split. It may still wait for its first call. */
+  findSplitObstacle(): string | undefined {
+    for (const { name, table } of [...this.#machines.active(), ...this.#machines.registered()]) {
+      const obstacle = findSplitObstacle(table);
+      if (obstacle) return `${name} ${obstacle}`;
+    }
+    return undefined;
   }
 
   /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */
@@ -162,6 +172,13 @@ export class Upgrades {
     return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
   }
 
+  #assertFitsGroup({ name, table }: RegisteredMachine): void {
+    const obstacle = this.#options.features.ownership.hasNeighbours && findSplitObstacle(table);
+    if (!obstacle) return;
+    const problem = `${name} ${obstacle}, which needs all entities in one group, but this group is split`;
+    throw new DecoraftError('InvalidArgument', `${problem}; use messages instead, and release again`);
+  }
+
   #switch(
     definition: MachineDefinition,
     index: number,
@@ -179,6 +196,7 @@ export class Upgrades {
     const method = encode ? `the corrected snapshot of ${name}` : `the migration of ${name}`;
     const migration = { machine: runnable, method, isLarge: true };
     try {
+      this.#assertFitsGroup(runnable);
       instances.beforeSwitch(runnable !== machine.active);
       const isReused = !before && this.#machines.removals.has(id);
       if (isReused && !instances.keys)

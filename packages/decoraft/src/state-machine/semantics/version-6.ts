@@ -204,8 +204,13 @@ export const VERSION_6 = {
     isCorrectable: false,
   },
 
+  /** The limits of `ref`, for one command or query with all its nested calls. */
+  nestedCalls: { maxRead: 1_000, maxChanged: 100, maxDepth: 8 },
+
   indexes: {
     maxValueBytes: 1_000,
+    /** The most keys of one entity in one index. */
+    maxKeys: 1_000,
   },
 
   tables: {

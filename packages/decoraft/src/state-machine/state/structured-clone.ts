@@ -4,22 +4,27 @@
  */
 import { copyGraph } from './object-graph.js';
 
-let original = globalThis.structuredClone;
-/** The innermost last. */
-const running: { abort(): never }[] = [];
-
-/**
- * Must be followed by {@link restoreClones}, in the same turn. A value that cannot be cloned aborts `log`.
- */
-export function interceptClones(log: { abort(): never }): void {
-  if (running.push(log) > 1) return;
-  original = globalThis.structuredClone;
-  globalThis.structuredClone = cloneWithoutProxies;
+interface AbortableLog {
+  abort(): never;
 }
 
-export function restoreClones(): void {
-  running.pop();
-  if (running.length === 0) globalThis.structuredClone = original;
+let original = globalThis.structuredClone;
+let innermost: AbortableLog | undefined;
+
+/** Runs `work`. A value that it cannot clone aborts `log`. */
+export function interceptClones<Result>(log: AbortableLog, work: () => Result): Result {
+  const outer = innermost;
+  innermost = log;
+  if (!outer) {
+    original = globalThis.structuredClone;
+    globalThis.structuredClone = cloneWithoutProxies;
+  }
+  try {
+    return work();
+  } finally {
+    innermost = outer;
+    if (!outer) globalThis.structuredClone = original;
+  }
 }
 
 /** The same function for all commands: a new closure in the global object cost a third of a short command. */
@@ -29,7 +34,7 @@ function cloneWithoutProxies<Value>(value: Value, options?: Parameters<typeof st
     return clone(copyGraph(value) as Value, options);
   } catch (thrown) {
     // A command may have kept this function.
-    if (running.length === 0) throw thrown;
-    return running.at(-1)!.abort();
+    if (!innermost) throw thrown;
+    return innermost.abort();
   }
 }

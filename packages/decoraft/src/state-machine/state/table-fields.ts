@@ -1,18 +1,29 @@
 /** Keeps the tables of a machine apart from its other fields, and encodes their rows. */
-import { DecoraftError, forbidContext, type RowKey } from '../../base/index.js';
+import { DecoraftError, forbidContext, type OrderedKey, type RowKey } from '../../base/index.js';
 import { decodeKey, encodeKey } from '../../rows/index.js';
-import { TableField, withTables } from '../api/table.js';
+import { MAX_COUNT_PREFIX } from '../../protocol/index.js';
+import type { IndexConstraints } from '../api/decorators.js';
+import { type AnyIndex, TableField, withTables } from '../api/table.js';
+import { encodeKeys } from './index-keys.js';
 import { encodeState } from './encoder.js';
 import { copyState, Intake } from './intake.js';
 import { type Realm, runPure } from '../realm/realm.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
 const MAX_INDEX_NAME_LENGTH = 100;
+/** A part of the stored format, like the size of a value. */
+const MAX_INDEX_KEYS = 1_000;
+/** Begins an item of {@link EncodedRow.entries} that is not an entry. No encoded name begins with this byte. */
+export const COUNTED = '\xff';
 
 /** A row that is valid for its table. */
 export interface EncodedRow {
   readonly key: RowKey;
-  /** For each index that has the row: the name of the index, then the key there. */
+  /**
+   * For each key of the row in an index: the name of the index, then that key. If the index counts its entries, a second
+   * item has {@link COUNTED}, `countPrefix` as one byte, and the same entry. So the row can leave the counts after a
+   * release has removed the index.
+   */
   readonly entries: readonly RowKey[];
   readonly value: Uint8Array;
 }
@@ -34,13 +45,38 @@ export function listTables(instance: object): readonly string[] {
       refuse('is a table, which snapshot() cannot contain; remove that and restore()');
     if (names.some((other) => other !== name && getTable(instance, other) === field))
       refuse('holds the table of another field; call table() for each');
-    for (const [index, getKey] of Object.entries(field.indexes))
-      if (typeof getKey !== 'function' || index.length > MAX_INDEX_NAME_LENGTH)
+    for (const [index, options] of Object.entries(field.indexes))
+      if (!isValidIndex(options) || index.length > MAX_INDEX_NAME_LENGTH)
         refuse(
-          `has the invalid index ${index}; give it a function, and a name of at most ${MAX_INDEX_NAME_LENGTH} characters`,
+          `has the invalid index ${index}; give it a function, and a name of at most ${MAX_INDEX_NAME_LENGTH} characters. ` +
+            `In place of the function, an object may have key or keys, unique, and a countPrefix from 0 to ${MAX_COUNT_PREFIX}`,
         );
   }
   return names.toSorted();
+}
+
+function isValidIndex(index: AnyIndex): boolean {
+  if (typeof index === 'function') return true;
+  const {
+    countPrefix = 0,
+    key,
+    keys,
+    unique = false,
+    ...unknown
+  } = Object(index) as Exclude<AnyIndex, Function>;
+  const hasOneFunction = typeof (key ?? keys) === 'function' && !(key && keys);
+  const isCountValid = Number.isInteger(countPrefix) && countPrefix >= 0 && countPrefix <= MAX_COUNT_PREFIX;
+  return hasOneFunction && isCountValid && typeof unique === 'boolean' && Object.keys(unknown).length === 0;
+}
+
+export const getConstraints = (index: AnyIndex): IndexConstraints =>
+  typeof index === 'function' ? {} : index;
+
+/** Runs the user's function for a row, and returns its keys in an index. They are not checked yet. */
+export function listIndexKeys(index: AnyIndex, value: unknown, key: OrderedKey): readonly OrderedKey[] {
+  if (typeof index !== 'function' && index.keys) return index.keys(value, key);
+  const indexKey = (typeof index === 'function' ? index : index.key)(value, key);
+  return indexKey === undefined ? [] : [indexKey];
 }
 
 export const getTable = (instance: object, name: string): TableField =>
@@ -86,10 +122,15 @@ export function encodeRow(
   }
   const entries: RowKey[] = [];
   for (const name of Object.keys(indexes)) {
-    const getKey = indexes[name]!;
+    const index = indexes[name]!;
+    const { countPrefix } = getConstraints(index);
     const place = `${where}.index('${name}')`;
-    const indexKey = callPure(realm, place, () => getKey(copy, decodeKey(key, 0)[0]));
-    if (indexKey !== undefined) entries.push(encodeKey(name, place) + encodeKey(indexKey, place, 'index'));
+    const indexKeys = callPure(realm, place, () => listIndexKeys(index, copy, decodeKey(key, 0)[0]));
+    for (const indexKey of encodeKeys(indexKeys, place, MAX_INDEX_KEYS)) {
+      const entry = encodeKey(name, place) + indexKey;
+      entries.push(entry);
+      if (countPrefix !== undefined) entries.push(COUNTED + String.fromCharCode(countPrefix) + entry);
+    }
   }
   return { key, entries, value };
 }

@@ -36,7 +36,7 @@ import {
   saveContent,
   ShallowCopy,
 } from './object-graph.js';
-import { interceptClones, restoreClones } from './structured-clone.js';
+import { interceptClones } from './structured-clone.js';
 import { digestWrites, getField, type Path, REMOVED, type Write } from './value-digest.js';
 
 /** Reading this key from a proxy returns its handler. */
@@ -81,39 +81,46 @@ export class UndoLog implements Owner {
 
   /** Runs a command, once. If this throws, the machine is unchanged; check {@link isAborted} then. */
   run<Result>(command: () => Result): Result {
-    interceptClones(this);
-    try {
-      if (hasRestarted()) this.abort();
-      this.#wrapFields();
-      const result = command();
-      // The command may have caught the error.
-      if (this.isAborted) throw ABORTED;
-      this.#commit();
-      return result;
-    } catch (thrown) {
-      if (thrown instanceof Error && PROXY_REJECTED.test(thrown.message)) {
-        this.isAborted = true;
-        // The functions that this error has ended are not on the stack any more.
-        if (hasLibraries(this.#fields.constructor)) noteInterruption();
+    return interceptClones(this, () => {
+      try {
+        this.open();
+        const result = command();
+        this.prepare();
+        this.commit();
+        return result;
+      } catch (thrown) {
+        this.noteError(thrown);
+        this.rollBack();
+        throw thrown;
       }
-      this.#rollBack();
-      throw thrown;
-    } finally {
-      restoreClones();
-    }
+    });
   }
 
   /** Like {@link run}, but always undoes the changes. May be called within the run of another log. */
   inspect<Result>(read: () => Result): Result {
-    interceptClones(this);
-    try {
-      this.#wrapFields();
-      const result = read();
-      return this.isAborted ? this.abort() : result;
-    } finally {
-      this.#rollBack();
-      restoreClones();
-    }
+    return interceptClones(this, () => {
+      try {
+        this.#wrapFields();
+        const result = read();
+        return this.isAborted ? this.abort() : result;
+      } finally {
+        this.rollBack();
+      }
+    });
+  }
+
+  /** The first step of {@link run}. A transaction takes the steps one by one, for all its logs together. */
+  open(): void {
+    if (hasRestarted()) this.abort();
+    this.#wrapFields();
+  }
+
+  /** Marks the run as aborted if an error shows that native code has received a proxy. */
+  noteError(thrown: unknown): void {
+    if (!(thrown instanceof Error && PROXY_REJECTED.test(thrown.message))) return;
+    this.isAborted = true;
+    // The functions that this error has ended are not on the stack any more.
+    if (hasLibraries(this.#fields.constructor)) noteInterruption();
   }
 
   /** Ends the run before something happens that could not be undone. */
@@ -140,6 +147,19 @@ export class UndoLog implements Owner {
   /** Notes a change for {@link addWritesTo}. */
   noteWrite(path: Path | undefined, key: unknown, value: unknown): void {
     (path ? this.#writes : this.#fieldWrites).push({ path, key, value });
+  }
+
+  /** Returns the fields that a run has assigned, and whether it has changed any object within the fields. */
+  describeWrites(): { readonly fields: readonly unknown[]; readonly hasChangedObjects: boolean } {
+    const hasChangedObjects = this.#writes.some(({ path }) => path !== undefined);
+    // A date that a field holds directly has no path, but another field may hold it too.
+    const hasDates = this.#fieldWrites.some(
+      ({ value }) => isReference(value) && this.#visible.get(value) === value,
+    );
+    return {
+      fields: this.#fieldWrites.map(({ key }) => key),
+      hasChangedObjects: hasChangedObjects || hasDates,
+    };
   }
 
   /** Adds the changes of a {@link run} that has succeeded to a digest. */
@@ -251,7 +271,10 @@ export class UndoLog implements Owner {
     }
   }
 
-  #commit(): void {
+  /** Checks and copies the stored values, and takes the proxies out of the fields. {@link rollBack} may still follow. */
+  prepare(): void {
+    // The command may have caught the error.
+    if (this.isAborted) throw ABORTED;
     const fields = this.#fields;
     const names = Object.keys(fields);
     for (let at = 0; at < names.length; at++) {
@@ -268,6 +291,10 @@ export class UndoLog implements Owner {
     this.#noteFieldWrites(names);
     this.#intake.finish();
     if (this.#intake.fault !== undefined) this.abort();
+  }
+
+  /** Applies the deletions, which cannot be undone. */
+  commit(): void {
     for (const change of this.#deferred) change();
     this.#machine.onGrowth?.(this.#intake.bytes);
   }
@@ -286,7 +313,7 @@ export class UndoLog implements Owner {
     for (const name of names) if (!this.#names.includes(name)) this.noteWrite(undefined, name, fields[name]);
   }
 
-  #rollBack(): void {
+  rollBack(): void {
     for (const undo of this.#undo.toReversed()) undo();
     const fields = this.#fields;
     for (const name of Object.keys(fields)) if (!this.#names.includes(name)) delete fields[name];

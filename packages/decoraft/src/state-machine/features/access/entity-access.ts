@@ -23,15 +23,14 @@ import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, Guard } from '../../replica/registry/seams.js';
+import type { Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
-import { reportBug } from '../../state/bugs.js';
+import { type BugSource, reportBug } from '../../state/bugs.js';
 import { isDiscarded } from '../../state/evaluations.js';
-import { findRealm, runInRealm } from '../../realm/realm.js';
-import { createFixedSources } from '../../realm/sources.js';
+import type { Root } from '../../replica/calls/nested-calls.js';
 
 /** An entity. Its instance may be the template of its class, unless that has a rule. */
-type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name' | 'onBug'>;
+type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name'> & BugSource;
 type Method = Pick<Operation, 'kind' | 'name'>;
 
 export class EntityAccess implements Feature, Guard {
@@ -65,22 +64,23 @@ export class EntityAccess implements Feature, Guard {
     calls.runLocal(describeRule(instances.read(key), key, caller), () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
-      const check = (): void => this.#check(entity, method, caller);
+      const check = (): void =>
+        this.#checkAlone({ machine: entity, isLogged: false, principal: caller }, method);
       if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
       else check();
     });
   }
 
-  checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {
-    this.#check(entity, { kind: 'cmd', name }, caller);
+  checkCommand(entity: RegisteredMachine, name: string, caller: Principal, rules: RuleRunner): void {
+    check(entity, { kind: 'cmd', name }, caller, rules);
   }
 
-  checkDelegated(receiver: RegisteredMachine, method: Method, user: Principal): void {
+  checkDelegated(receiver: RegisteredMachine, method: Method, user: Principal, rules: RuleRunner): void {
     if (getAccess(receiver.instance) || user.roles.some(isTrusted))
-      return this.#check(receiver, method, copyPrincipal(user));
+      return check(receiver, method, copyPrincipal(user), rules);
     throw new AccessUndeclared(
       'PermissionDenied',
-      `${receiver.name} admits no users; declare \`access\` in its class, or create the step with this.asSystem`,
+      `${receiver.name} admits no users; declare \`access\` in its class, or call it with this.asSystem in a workflow, and with ref.asSystem elsewhere`,
     );
   }
 
@@ -88,9 +88,10 @@ export class EntityAccess implements Feature, Guard {
     const { calls, machines, sessions } = this.#core;
     const { active } = machines.find(proposal.machine)!;
     if (!hasRule(active)) return;
-    calls.runLogged(describeRule(active, key, caller), () =>
-      this.#check(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller),
-    );
+    calls.runLogged(describeRule(active, key, caller), () => {
+      const machine = machines.getInstances(proposal.machine).read(key);
+      this.#checkAlone({ machine, isLogged: true, principal: caller }, this.#getMethod(proposal));
+    });
     // For later checks: a new token may have brought the role that the rule needs.
     sessions.get(proposal.origin.session)!.principal = caller;
   }
@@ -109,13 +110,15 @@ export class EntityAccess implements Feature, Guard {
 
   /** Returns the subscriptions that must end. After a fault of the rule, those are all that depend on it. */
   #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
-    const { calls, machines, tables } = this.#core;
+    const { calls, machines, queries } = this.#core;
     try {
       return calls.runLogged(describeRule(entity, entity.key), () => {
         const instances = machines.getInstances(entity.id);
         const isReplaced = isDiscarded(entity.instance.constructor) && instances.keys!.exists(entity.key);
         const current = isReplaced ? instances.read(entity.key) : entity;
-        return tables.read(current, () => this.#runRule(current, () => [...this.#findRefused(current)]));
+        return queries.withRules({ machine: current, isLogged: true, principal: undefined }, (rules) =>
+          rules.runRule(current, () => [...this.#findRefused(current)]),
+        );
       });
     } catch (thrown) {
       if (thrown instanceof CallFailed) return [...this.#listSubscriptionsOfUsers(entity)];
@@ -131,12 +134,9 @@ export class EntityAccess implements Feature, Guard {
           yield subscription;
   }
 
-  #check(entity: RegisteredMachine, method: Method, caller: Principal): void {
-    this.#core.tables.read(entity, () => this.#runRule(entity, () => assertAllowed(entity, method, caller)));
-  }
-
-  #runRule<Result>({ instance }: Target, decide: () => Result): Result {
-    return runInRealm(findRealm(instance), createFixedSources(this.#core.time), decide);
+  /** Runs the rule outside of a command. */
+  #checkAlone(root: Root & { readonly principal: Principal }, method: Method): void {
+    this.#core.queries.withRules(root, (rules) => check(root.machine, method, root.principal, rules));
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */
@@ -163,6 +163,12 @@ export class EntityAccess implements Feature, Guard {
 }
 
 const hasRule = ({ instance }: Target): boolean => typeof getAccess(instance) === 'function';
+
+function check(entity: RegisteredMachine, method: Method, caller: Principal, rules: RuleRunner): void {
+  if (!hasRule(entity) || caller.roles.some(isTrusted)) return assertAllowed(entity, method, caller);
+  const { key, name, onBug } = entity;
+  rules.runRule(entity, (instance) => assertAllowed({ instance, key, name, onBug }, method, caller));
+}
 
 function assertAllowed(entity: Target, method: Method, caller: Principal): void {
   const reason = findRefusal(entity, method, caller);

@@ -265,7 +265,8 @@ const CLOCK_OFFSET_MS = 3_600_000;
  * verifier stay equal.
  *
  * {@link StateComparisonSampler} selects the commands that run twice. Machines are not verified if their state
- * is larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Side
+ * is larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Nor is a
+ * command that changes other entities. Side
  * effects outside of the machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()`
  * is not.
  */
@@ -299,6 +300,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
   /** Runs the command again. Its first run has not committed, so the copy finds the same rows and timers. */
   #compare(transaction: VerifiedTransaction, first: ObservedRun, before: Uint8Array) {
     const { invocation, machine, obstacles } = transaction;
+    if (!transaction.isRepeatable) return undefined;
     const after = encodeForComparison(machine);
     const copy = after && this.#restoreCopy(machine, before);
     if (!copy) return undefined;
@@ -310,7 +312,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     if (obstacles.shortage || hasCode(first.failure?.thrown, 'InvalidArgument')) return undefined;
 
     const second = withClockOffset(
-      () => new ObservedRun(this.#codec, (trace) => transaction.runOnCopy(copy, trace)),
+      () => new ObservedRun(this.#codec, (trace) => transaction.repeatOnCopy(copy, trace)),
     );
     if (machine.isTransactional) memoizeOutcome(() => adoptState(copy, invocation.method.name));
     const hasSameFields = isRolledBack || areEqualBytes(after, encodeForComparison(copy));

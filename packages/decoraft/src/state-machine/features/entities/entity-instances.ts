@@ -1,6 +1,7 @@
 import type { Instances } from '../../replica/registry/instances.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { EntityChange } from './entity-change.js';
+import { EntityVisit } from './entity-visit.js';
 import type { EntityStore } from './entity-store.js';
 
 /** A machine with one instance per key. */
@@ -12,6 +13,7 @@ export function createEntityInstances(store: EntityStore, core: ReplicaCore): In
         return store.status.count;
       },
       exists: (key) => store.load(key).exists,
+      visit: (key) => new EntityVisit(core, store, key),
       copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),

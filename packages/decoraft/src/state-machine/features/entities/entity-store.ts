@@ -9,7 +9,7 @@
  *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
  * - `meter.ts`: the share of each user in an entity, for its quotas.
- * - `entity-change.ts`: an entity within a transaction.
+ * - `entity-change.ts`: an entity within a transaction. `entity-visit.ts`: one that a nested call has reached.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
@@ -139,21 +139,49 @@ export class EntityStore {
   load(key: unknown): Entity {
     if (typeof key === 'string') this.#options.ownership.assertHolds(key);
     const cached = this.#cache.get(key as string);
-    this.#countQuery();
+    if (this.#queried !== undefined) this.#countQuery(this.#cache.get(this.#queried));
+    this.#queried = undefined;
     this.#cache.trim(cached);
     if (cached?.switchCount === this.#switchCount) {
       cached.uses += 1;
       return cached;
     }
-    if (cached) {
-      cached.unsaved?.save();
-      this.#cache.delete(cached);
-    }
+    if (cached) this.#drop(cached);
     checkEntityKey(this.machine.name, key);
     const entity = new Entity(this, key, this.#rows.get(key));
     entity.switchCount = this.#switchCount;
     if (entity.exists) this.#cache.add(entity);
     return entity;
+  }
+
+  /** Like {@link load}, but changes neither the cache nor a row. {@link adopt} may follow. */
+  peek(key: string): Entity {
+    const cached = this.#cache.get(key);
+    if (cached?.switchCount === this.#switchCount) return cached;
+    const entity = new Entity(this, key, cached ? cached.encode() : this.#rows.get(key));
+    entity.switchCount = this.#switchCount;
+    return entity;
+  }
+
+  /** Adds the result of {@link peek} to the cache, if it exists. Evicts nothing. */
+  adopt(entity: Entity): void {
+    const cached = this.#cache.get(entity.key);
+    entity.uses += 1;
+    if (cached === entity) return;
+    if (cached) this.#drop(cached);
+    if (entity.exists) this.#cache.add(entity);
+  }
+
+  /** Must follow the nested calls of an entity. Its queries may have filled derived fields. */
+  noteVisited(entity: Entity): void {
+    const cached = this.#cache.get(entity.key);
+    if (cached?.machine?.derived.names.size) this.#countQuery(cached);
+    this.#cache.trim(cached);
+  }
+
+  #drop(entity: Entity): void {
+    entity.unsaved?.save();
+    this.#cache.delete(entity);
   }
 
   /**
@@ -163,7 +191,7 @@ export class EntityStore {
    */
   wake(entity: Entity): RegisteredMachine {
     try {
-      return this.#wakeLocally(entity);
+      return this.wakeLocally(entity);
     } catch (thrown) {
       rethrowFault();
       this.#markFailed(entity, thrown as DecoraftError);
@@ -182,14 +210,14 @@ export class EntityStore {
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
   read(key: unknown): RegisteredMachine {
-    const machine = this.#wakeLocally(this.load(key));
+    const machine = this.wakeLocally(this.load(key));
     if (machine.derived.names.size > 0) this.#queried = machine.key;
     return machine;
   }
 
   /** See `InstanceKeys.copy`. */
   copy(key: string, record = this.readRecord(key)): RegisteredMachine {
-    return this.#wakeLocally(new Entity(this, key, record));
+    return this.wakeLocally(new Entity(this, key, record));
   }
 
   /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
@@ -197,7 +225,8 @@ export class EntityStore {
     return entity.rehearseSleep(this.machine).copy;
   }
 
-  #wakeLocally(entity: Entity): RegisteredMachine {
+  /** Like {@link wake}, but does not mark the entity as failed. */
+  wakeLocally(entity: Entity): RegisteredMachine {
     entity.dropDiscarded();
     if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
     if (!entity.machine && entity.failure === undefined)
@@ -225,20 +254,6 @@ export class EntityStore {
       // Monitoring must continue after the disk has failed.
       return [];
     }
-  }
-
-  /**
-   * Must precede the {@link commit} of an entity with hooks. It continues as the copy, like one that has slept.
-   *
-   * @throws Like {@link Entity.rehearseSleep}.
-   */
-  verify(entity: Entity): void {
-    const { copy, deletedFields, state } = entity.rehearseSleep(this.machine);
-    entity.machine = copy;
-    entity.footprint.grow(Infinity);
-    // A copy, because a view would keep the encoder's whole buffer.
-    entity.state = new Uint8Array(state);
-    entity.header.deletedFields = deletedFields;
   }
 
   /** Must be called before an entity or its header may change. */
@@ -512,9 +527,7 @@ export class EntityStore {
     if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
   }
 
-  #countQuery(): void {
-    const entity = this.#queried === undefined ? undefined : this.#cache.get(this.#queried);
-    this.#queried = undefined;
+  #countQuery(entity: Entity | undefined): void {
     if (!entity) return;
     entity.footprint.addQuery();
     this.#cache.recount(entity);
@@ -554,7 +567,7 @@ export class EntityStore {
           const tables = this.#options.tables.open(this.wake(entity));
           const awake = entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine;
           const entries = this.indexer.rebuild(entity.header.entries, awake);
-          if (entity.hasHooks) this.verify(entity);
+          if (entity.hasHooks) entity.continueAs(entity.rehearseSleep(this.machine));
           this.#setEntries(entity, entries);
           tables?.commit();
         },
@@ -636,8 +649,7 @@ export class EntityStore {
   /** An entity stays awake if the disk has failed, which stops the node. */
   evict(entity: Entity): boolean {
     try {
-      entity.unsaved?.save();
-      this.#cache.delete(entity);
+      this.#drop(entity);
       return true;
     } catch {
       return false;

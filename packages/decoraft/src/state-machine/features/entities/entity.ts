@@ -37,6 +37,11 @@ interface Store extends SemanticsSource {
   noteSaved(key: string, recordBytes: number): void;
 }
 
+/** The encoded fields of an awake entity, and a copy that has woken from them. */
+export interface RehearsedSleep extends StoredFields {
+  readonly copy: RegisteredMachine;
+}
+
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity extends CacheItem implements RowSource, TimerStore {
   readonly key: string;
@@ -179,7 +184,7 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
    *
    * @throws What a hook throws. The entity is then asleep, with its earlier fields.
    */
-  rehearseSleep(active: RegisteredMachine): StoredFields & { readonly copy: RegisteredMachine } {
+  rehearseSleep(active: RegisteredMachine): RehearsedSleep {
     try {
       const fields = this.#encodeFields(this.machine!);
       return { ...fields, copy: this.#create(active, fields) };
@@ -187,6 +192,15 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
       this.machine = undefined;
       throw thrown;
     }
+  }
+
+  /** Must precede the commit of an entity with hooks. It continues as the copy, like one that has slept. */
+  continueAs({ copy, deletedFields, state }: RehearsedSleep): void {
+    this.machine = copy;
+    this.footprint.grow(Infinity);
+    // A copy, because a view would keep the encoder's whole buffer.
+    this.state = new Uint8Array(state);
+    this.header.deletedFields = deletedFields;
   }
 
   readonly #grow = (bytes: number): void => {

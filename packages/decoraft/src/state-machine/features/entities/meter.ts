@@ -8,8 +8,9 @@ import { readMany } from '../../../protocol/index.js';
 import { findCallOwner } from '../../replica/timers/attribution.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { Obstacles } from '../../replica/execution/obstacles.js';
-import { type Entries, weighEntries } from '../../replica/indexes/stored-entries.js';
+import { type Entries, weighEntries } from '../../replica/common/stored-entries.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
+import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import { type Shortage, ShortageError, type Usage } from '../../replica/common/shortage.js';
 import { weighCall } from '../../replica/common/delivery.js';
@@ -58,7 +59,7 @@ function addCaller(meter: Meter, position: CommandPosition): Meter {
   if (!semantics.commands.hasAttribution) return meter;
   if (principal?.id !== meter.creator) return { ...meter, isPrivate: false, hasOtherCallers: true };
   // The arguments of a timer come from the entity itself. A message may bring the data of other users.
-  const isOwnData = cause === 'timer' || findCallOwner(position) === meter.creator;
+  const isOwnData = (cause === 'timer' && !position.isNested) || findCallOwner(position) === meter.creator;
   return isOwnData ? meter : { ...meter, isPrivate: false };
 }
 
@@ -208,9 +209,9 @@ export class MeteredCommand {
   }
 
   /** Updates {@link meter} after the command. @throws ShortageError Only if it {@link isExact}. */
-  verify(entries: Entries, tableBytes = 0): void {
+  verify(entries: Entries, { tables, totals }: Pick<RunningCommand, 'tables' | 'totals'>): void {
     const { argumentBytes, entity, obstacles, position, quotas } = this.#options;
-    const rowBytes = weighEntries(entity.key, entries) + tableBytes;
+    const rowBytes = weighEntries(entity.key, entries) + (tables?.bytes ?? 0);
     const { shares } = this.meter;
     const rules = position.semantics.entityMeters;
     this.meter = addWrite(this.meter, this.#user, argumentBytes, rules);
@@ -223,9 +224,11 @@ export class MeteredCommand {
       this.#measure(this.#user, rowBytes);
     if (!this.isExact) return;
     const addedBytes = sumBytes(this.meter.shares) - sumBytes(shares);
+    totals.storedBytes += addedBytes;
+    totals.entities += Number(!entity.exists);
     const shortage =
-      quotas.findShortage(obstacles.claimant, 'storedBytes', addedBytes) ??
-      quotas.findShortage(obstacles.claimant, 'entities', Number(!entity.exists)) ??
+      quotas.findShortage(obstacles.claimant, 'storedBytes', totals.storedBytes) ??
+      quotas.findShortage(obstacles.claimant, 'entities', totals.entities) ??
       (addedBytes < 0 ? undefined : this.#debt);
     if (shortage) throw new ShortageError(shortage);
   }

@@ -6,7 +6,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import { type Entries, readEntries, writeEntries } from '../../replica/indexes/stored-entries.js';
+import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
 import { type Meter, readMeter, writeMeter } from './meter.js';
 
 /** A timer of one entity. Its arguments start with the key. */

@@ -17,7 +17,7 @@ import {
   toPrefixRange,
 } from '../../../rows/index.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
-import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
+import { NO_ENTRIES } from '../../replica/common/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage } from './meter.js';
 import type { Usage } from '../../replica/common/shortage.js';

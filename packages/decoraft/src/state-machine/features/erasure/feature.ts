@@ -186,7 +186,7 @@ export class Erasures implements Feature {
       features.ownership.noteChange(machine, key);
       store.replace(key, undefined);
       tables.destroy({ ...store.machine, key });
-      live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
+      live.find(machine)?.invalidateEntity(key);
     }
     // The order of topics differs between replicas.
     const subscribers = [...subscriptions.topicsOfInstance(machine, key)]
@@ -227,7 +227,7 @@ export class Erasures implements Feature {
     const rest = isWorkflow(store.machine.table) ? removeSenders(state, hasPrincipal) : state;
     store.replace(key, encodeRecord({ header: { ...header, meter, timers }, state: rest }));
     // Live queries watch the instance that has just left the cache.
-    live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
+    live.find(machine)?.invalidateEntity(key);
   }
 
   #leaveSingleMachines({ hasPrincipal }: Matcher): void {

@@ -9,6 +9,7 @@
  * 2. `shadow.ts` holds the copies of the keys on which that code runs.
  * 3. `image.ts` reads the state of a key from either side. `difference.ts` turns two images into a repair.
  * 4. This file applies a repair, if the entity has not changed since.
+ * 5. `linked-keys.ts` finds the keys that transactions have changed together. One entry repairs all of them, or none.
  *
  * "Has not changed" compares the index of the entity's last change, and not its state. A balance that was
  * repaired from 99 to 100 may be 99 again after a withdrawal, and a repeated repair must not undo that.
@@ -32,13 +33,32 @@ import {
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import { NO_ENTRIES, type PendingEntries } from '../../replica/common/stored-entries.js';
+import { getConstraints, getTable } from '../../state/table-fields.js';
 import { decodeState } from '../../state/decoder.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityRecord } from '../entities/record.js';
 import { type EntityReplica, hashEntity, listStoredFields } from './image.js';
 
+/** A repair whose code has run. Nothing is stored yet. */
+interface PreparedRepair {
+  readonly repair: RepairProposal;
+  readonly store: EntityStore;
+  readonly entries: PendingEntries;
+  /** Missing if the repair destroys the entity. */
+  readonly target?: {
+    readonly record: Uint8Array;
+    readonly copy: RegisteredMachine;
+    readonly tables: OpenTables | undefined;
+  };
+}
+
 export class Repairs implements Feature {
-  readonly entries: EntryHandlers = { repair: (repair) => this.#replica.codec.encode(this.#apply(repair)) };
+  readonly entries: EntryHandlers = {
+    repair: (repair) => this.#toResult(this.#isCurrent(repair) && this.#storeAll([this.#prepare(repair)])),
+    'linked-repair': ({ repairs }) => this.#applyLinked(repairs),
+  };
   /** Set by a replay. Called after an entity was repaired, and must not throw. */
   onRepaired: ((repair: RepairProposal) => void) | undefined;
   readonly #replica: EntityReplica;
@@ -67,27 +87,86 @@ export class Repairs implements Feature {
     return 'changed';
   }
 
-  /**
-   * @throws DecoraftError If the active code refuses the state, or the key has moved. Nothing has changed
-   * then.
-   */
-  #apply(repair: RepairProposal): RepairStatus {
-    const { live, options, sessions } = this.#replica;
-    const store = this.#getStore(repair);
-    const entity = store.load(repair.key);
-    const { header } = entity;
-    if (header.changedAt !== repair.changedAt) return 'changed';
-    const target = repair.record.length > 0 ? decodeRecord(repair.record) : undefined;
+  /** Each repair runs its code in a step of its own. Only the last step changes anything. */
+  *#applyLinked(repairs: readonly RepairProposal[]): PausableWork<Uint8Array> {
+    const { calls } = this.#replica;
+    const prepared: PreparedRepair[] = [];
+    for (const repair of repairs) {
+      if (!this.#isCurrent(repair)) return this.#toResult(false);
+      prepared.push(yield* calls.step(() => this.#prepare(repair)));
+      yield;
+    }
+    return this.#toResult(yield* calls.step(() => this.#storeAll(prepared)));
+  }
+
+  #toResult(isRepaired: boolean): Uint8Array {
+    return this.#replica.codec.encode((isRepaired ? 'repaired' : 'changed') satisfies RepairStatus);
+  }
+
+  /** Whether the entity is as the operator has seen it. @throws DecoraftError If the key has moved. */
+  #isCurrent(repair: RepairProposal): boolean {
+    const { header } = this.#getStore(repair).load(repair.key);
+    if (header.changedAt !== repair.changedAt) return false;
+    const sessions = repair.record.length > 0 ? decodeRecord(repair.record).header.sessions : [];
     // The entity would never release what it holds for a session that has ended in the meantime.
-    if (target?.header.sessions.some((id) => !header.sessions.includes(id) && !sessions.get(id)))
-      return 'changed';
-    options.beforeChange?.(repair.machine, repair.key);
+    return sessions.every((id) => header.sessions.includes(id) || this.#replica.sessions.get(id));
+  }
+
+  /** @throws DecoraftError If the active code refuses the state. */
+  #prepare(repair: RepairProposal): PreparedRepair {
+    const { calls, options, visibleIndex } = this.#replica;
+    const { key } = repair;
+    const store = this.#getStore(repair);
+    options.beforeChange?.(repair.machine, key);
+    const entity = store.load(key);
+    const stored = entity.header.entries;
     store.prepareChange(entity);
-    if (target) this.#replace(store, repair, header, target);
-    else this.#destroy(store, repair);
-    live.find(repair.machine)?.runCommand({ ...store.machine, key: repair.key }, () => undefined);
-    this.onRepaired?.(repair);
-    return 'repaired';
+    if (repair.record.length === 0)
+      return { repair, store, entries: { entity: key, stored, after: NO_ENTRIES } };
+    const target = decodeRecord(repair.record);
+    const { state } = target;
+    this.#assertFits(repair, target);
+    const header = mergeHeaders(entity.header, target.header, visibleIndex);
+    const call = { machine: store.machine, method: `the repair of ${store.machine.name}`, key };
+    // Hooks and indexes are code of the user. They run on a copy, so that an error or a fault leaves no
+    // trace.
+    return calls.runLogged(call, () => {
+      const copy = store.copy(key, encodeRecord({ header, state }));
+      const after = store.indexer.read(copy, stored);
+      const record = encodeRecord({ header: { ...header, entries: after }, state });
+      const tables = this.#writeRows(copy, repair);
+      return { repair, store, entries: { entity: key, stored, after }, target: { record, copy, tables } };
+    });
+  }
+
+  /** @throws DecoraftError `AlreadyExists` if a unique index refuses the states. Nothing has changed then. */
+  #storeAll(prepared: readonly PreparedRepair[]): true {
+    const { live } = this.#replica;
+    for (const store of new Set(prepared.map((each) => each.store))) {
+      const own = prepared.filter((each) => each.store === store).map(({ entries }) => entries);
+      store.indexer.assertUnique(
+        own.map((entries) => ({ ...entries, before: entries.stored })),
+        { demand: (check) => check() },
+      );
+    }
+    for (const { repair, store, target } of prepared) {
+      const { key, machine } = repair;
+      if (target) store.replace(key, target.record);
+      else this.#destroy(store, repair);
+      target?.tables?.commit();
+      live.find(machine)?.invalidateEntity(key);
+    }
+    for (const { repair } of prepared) this.onRepaired?.(repair);
+    this.#checkSubscribers(prepared.flatMap(({ target }) => target?.copy ?? []));
+    return true;
+  }
+
+  /** Runs the access rule of each entity in a step of its own. */
+  #checkSubscribers(entities: readonly RegisteredMachine[]): void {
+    const { calls, features } = this.#replica;
+    const { guard } = features;
+    for (const entity of entities)
+      if (guard?.hasSubscribersToCheck(entity)) calls.addStep(() => guard.changed(entity));
   }
 
   #getStore({ machine }: RepairProposal): EntityStore {
@@ -104,29 +183,6 @@ export class Repairs implements Feature {
     store.replace(key, undefined);
     messages.cancelTimers({ machine, key });
     tables.destroy({ ...store.machine, key });
-  }
-
-  #replace(store: EntityStore, repair: RepairProposal, before: EntityHeader, target: EntityRecord): void {
-    const { calls, features, visibleIndex } = this.#replica;
-    const { key } = repair;
-    const { state } = target;
-    this.#assertFits(repair, target);
-    const header = mergeHeaders(before, target.header, visibleIndex);
-    const call = { machine: store.machine, method: `the repair of ${store.machine.name}`, key };
-    // Hooks and indexes are code of the user. They run on a copy, so that an error or a fault leaves no
-    // trace.
-    const { copy, entries, tables } = calls.runLogged(call, () => {
-      const awake = store.copy(key, encodeRecord({ header, state }));
-      return {
-        copy: awake,
-        entries: store.indexer.read(awake, before.entries),
-        tables: this.#writeRows(awake, repair),
-      };
-    });
-    store.replace(key, encodeRecord({ header: { ...header, entries }, state }));
-    tables?.commit();
-    const { guard } = features;
-    if (guard?.hasSubscribersToCheck(copy)) calls.addStep(() => guard.changed(copy));
   }
 
   /** The group may have switched to another release since the operator made the plan. */
@@ -155,6 +211,9 @@ export class Repairs implements Feature {
     const tables = this.#replica.tables.open(entity, { demand: (check) => check() });
     if (!tables) return undefined;
     if (clearsTables) for (const name of entity.tables) tables.get(name).clear();
+    // Rows may exchange their unique keys, so all old ones go first.
+    for (const { key, table } of hasUniqueTable(entity) ? rows : [])
+      tables.get(table).delete(decodeState(key) as OrderedKey);
     for (const { key, table, value } of rows) {
       const rowKey = decodeState(key) as OrderedKey;
       if (value.length > 0) tables.get(table).set(rowKey, decodeState(value));
@@ -162,6 +221,11 @@ export class Repairs implements Feature {
     }
     return tables;
   }
+}
+
+function hasUniqueTable({ instance, tables }: RegisteredMachine): boolean {
+  const indexes = tables.flatMap((name) => Object.values(getTable(instance, name).indexes));
+  return indexes.some((index) => getConstraints(index).unique);
 }
 
 function mergeHeaders(before: EntityHeader, target: EntityHeader, index: number): EntityHeader {

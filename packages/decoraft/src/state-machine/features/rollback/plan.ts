@@ -12,6 +12,7 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import {
+  findBrokenLink,
   findChangedParts,
   findFieldChanges,
   INDEX_PART,
@@ -25,6 +26,7 @@ import {
   type ActivatedOperations,
   listFields,
   markRollback,
+  toActivatedOperations,
   withNames,
 } from '../../replica/machines/machine-versions.js';
 import type { DeployedRelease } from '../../replica/machines/release-history.js';
@@ -54,7 +56,25 @@ export function planRollback(replica: ReplicaCore, request: RollbackRequest): re
       hasRuns: isWorkflow(machines.find(machine)!.active.table),
     };
   });
-  return selectMachines(all, request).map((machine) => planSwitch(machine, request.to));
+  const switches = selectMachines(all, request).map((machine) => planSwitch(machine, request.to));
+  const tables = all.map(({ active }) => {
+    const planned = switches.find(({ definition }) => definition.machine === active.activated.machine);
+    return planned ? toActivatedOperations(planned.definition) : active;
+  });
+  return switches.map((planned) => refuseBrokenLinks(planned, tables));
+}
+
+/** Refuses a switch after which a caller would not fit its receiver. @param tables All machines after the rollback. */
+function refuseBrokenLinks(planned: PlannedSwitch, tables: readonly ActivatedOperations[]): PlannedSwitch {
+  const { definition, step } = planned;
+  const own = tables.find(({ activated }) => activated.machine === definition.machine)!;
+  for (const other of step.from === step.to ? [] : tables) {
+    const link = findBrokenLink(own, other) ?? findBrokenLink(other, own);
+    if (!link) continue;
+    const problem = `${own.name} cannot go to release ${step.to} without ${other.name}, because one of them calls ${link.receiver}.${link.method} with other types`;
+    return { definition, step: { ...step, refusal: `${problem}; roll back both together` } };
+  }
+  return planned;
 }
 
 function selectMachines(all: readonly Machine[], { machines, to }: RollbackRequest): readonly Machine[] {

@@ -86,7 +86,7 @@ function isObservable({ derived, instance, isTransactional }: RegisteredMachine)
 }
 
 /** Runs `snapshot()` if the machine has it, so it must be part of a call. */
-function weighAtOnce(machine: RegisteredMachine): number {
+export function weighAtOnce(machine: RegisteredMachine): number {
   return machine.instance.snapshot ? encodeMachineState(machine).length : weighState(getFields(machine));
 }
 

@@ -14,6 +14,8 @@
  * 3. If the undo log cannot record the command, the command runs on a copy of its entity, and the encoded sizes before
  *    and after are compared. A single machine is never copied, because it may be as large as the whole state.
  *
+ * In both trials, the entities that the command calls are weighed before and after, and rolled back too.
+ *
  * If none applies, the command counts as one that adds data. The result only decides whether the leader accepts a
  * command, so it may be an estimate, and replicas need not agree on it.
  */
@@ -25,6 +27,10 @@ import type { RunningCommand } from '../../replica/execution/running-command.js'
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeMachineState } from '../../state/machine-state.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
+import type { Rehearsal } from '../../replica/calls/transaction.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { UndoLog } from '../../state/undo-log.js';
+import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
 import { restartIfInterrupted } from '../../state/interruptions.js';
 
@@ -115,20 +121,57 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const machine = instances.read(key);
   const transaction = core.commands.createTransaction(position).begin({ machine }, invocation);
   const growth = new GrowthObserver(machine.instance);
-  const finding = transaction.rehearse(growth, (command, log) =>
-    judge(command, createsEntity ? Infinity : growth.countBytes(log, command.timers.requestedArguments)),
+  const finding = transaction.rehearse(
+    growth,
+    createRehearsal(core, (command, log) =>
+      createsEntity ? Infinity : growth.countBytes(log!, command.timers.requestedArguments),
+    ),
   );
   if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
 
   restartIfInterrupted();
   const copy = instances.keys.copy(key);
   const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
-  const command = transaction.runOnCopy(copy);
-  const timerBytes = command.timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
-  return judge(command, encodeMachineState(copy).length + timerBytes - bytesBefore);
+  return core.commands
+    .createTransaction(position)
+    .begin({ machine: copy }, invocation)
+    .rehearseOnCopy(
+      createRehearsal(
+        core,
+        (command) => encodeMachineState(copy).length + countRequestedBytes(command) - bytesBefore,
+      ),
+    );
 }
 
-/** @param addedBytes The growth of everything except the tables. */
-function judge({ isDestroyed, tables }: RunningCommand, addedBytes: number): Finding {
-  return !isDestroyed && addedBytes + (tables?.addedBytes ?? 0) > 0 ? ADDS_DATA : ADDS_NOTHING;
+/**
+ * Adds up the growth of all instances that a command changes.
+ *
+ * @param measure Returns the growth of the first instance, without its tables.
+ */
+function createRehearsal(
+  { machines }: ReplicaCore,
+  measure: (command: RunningCommand, log: UndoLog | undefined) => number,
+): Rehearsal<Finding> {
+  const bytesBefore = new Map<RegisteredMachine, number>();
+  const measureNested = (command: RunningCommand): number =>
+    weighAtOnce(command.machine) + countRequestedBytes(command) - bytesBefore.get(command.machine)!;
+  return {
+    onJoined(entity) {
+      const { exists } = machines.getInstances(entity.id).keys!.visit(entity.key!);
+      bytesBefore.set(entity, exists ? weighAtOnce(entity) : -Infinity);
+    },
+    inspect(outermost, log) {
+      let addedBytes = 0;
+      for (const command of [outermost, ...outermost.nested]) {
+        if (command.isDestroyed) continue;
+        const fieldBytes = command === outermost ? measure(command, log) : measureNested(command);
+        addedBytes += fieldBytes + (command.tables?.addedBytes ?? 0);
+      }
+      return addedBytes > 0 ? ADDS_DATA : ADDS_NOTHING;
+    },
+  };
+}
+
+function countRequestedBytes({ timers }: RunningCommand): number {
+  return timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
 }

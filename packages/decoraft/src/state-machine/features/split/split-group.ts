@@ -59,6 +59,10 @@ export class SplitGroup implements Omit<
     return this.state.from < this.state.to;
   }
 
+  get isPurging(): boolean {
+    return this.state.purge !== undefined;
+  }
+
   holds(key: string): boolean {
     return !this.hasNeighbours || hasSlot(this.state, getSlot(key));
   }

@@ -7,7 +7,6 @@
  */
 import { rethrowFault, withoutLimits } from '../../../base/index.js';
 import type { Digest } from '../../state/digest.js';
-import { createRefusal } from '../../state/intake.js';
 import {
   adoptState,
   encodeMachineState,
@@ -22,9 +21,8 @@ import type { CopyOnWrite } from '../execution/machine-views.js';
 import type { CommandMeter } from '../registry/seams.js';
 import type { RunningCommand } from '../execution/running-command.js';
 import type { WriteSet } from '../execution/live-queries.js';
-import { restartIfInterrupted } from '../../state/interruptions.js';
 
-/** The parts of a node that follow the changes of a command. */
+/** The parts of a node that follow the changes of a single machine. */
 export interface ChangeObservers {
   /** Set if the machine has live queries. */
   readonly writes?: WriteSet | undefined;
@@ -32,92 +30,128 @@ export interface ChangeObservers {
   readonly views?: CopyOnWrite | undefined;
   /** Set if a user pays for the fields. It may refuse the command. */
   readonly meter?: CommandMeter | undefined;
-  /** Receives the stored values of a command that succeeds. */
-  readonly digest?: Digest | undefined;
+  /** Set in place of the meter, if the command will be undone. */
+  readonly rehearsal?: AccessObserver;
+}
+
+/** The fields of one instance during one attempt. The methods are in the order of their calls. */
+export interface ProtectedFields {
+  /** `undefined` unless an undo log records the changes. */
+  readonly log?: UndoLog;
+  /** Must precede the first change. */
+  open(): void;
+  /** Checks and copies the stored values. Throws for a value that is not data. */
+  prepare(command: RunningCommand): void;
+  /** Makes the changes final. Cannot fail. */
+  commit(): void;
+  /** May take the place of any step, but must not follow {@link commit}. */
+  rollBack(): void;
+}
+
+/** For Decoraft's own machines without rollback, and for copies. */
+export const UNPROTECTED: ProtectedFields = { open() {}, prepare() {}, commit() {}, rollBack() {} };
+
+export class LoggedFields implements ProtectedFields {
+  readonly log: UndoLog;
+  readonly #observers: ChangeObservers;
+
+  constructor(machine: RegisteredMachine, observers: ChangeObservers) {
+    const { meter, rehearsal, views, writes } = observers;
+    this.log = new UndoLog(
+      machine,
+      combineObservers(combineObservers(writes, views), meter?.observer ?? rehearsal),
+    );
+    this.#observers = observers;
+  }
+
+  open(): void {
+    const { writes } = this.#observers;
+    if (writes) writes.isComplete = true;
+    this.log.open();
+  }
+
+  prepare(command: RunningCommand): void {
+    if (!this.log.isAborted) this.#observers.meter?.verify(command, this.log);
+    this.log.prepare();
+  }
+
+  commit(): void {
+    this.log.commit();
+  }
+
+  rollBack(): void {
+    this.log.rollBack();
+  }
+}
+
+/** For a command whose changes the undo log cannot record. Costs two copies of the state. */
+export class CheckpointedFields implements ProtectedFields {
+  readonly #machine: RegisteredMachine;
+  readonly #meter: ChangeObservers['meter'];
+  readonly #checkpoint: Checkpoint;
+  readonly #restoreHidden: (() => void) | undefined;
+
+  constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers) {
+    if (writes) writes.isComplete = false;
+    views?.settle();
+    meter?.beforeCheckpoint();
+    machine.onGrowth?.(Infinity);
+    this.#machine = machine;
+    this.#meter = meter;
+    this.#checkpoint = new Checkpoint(machine.instance);
+    this.#restoreHidden = this.#checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
+    rethrowFault();
+  }
+
+  open(): void {}
+
+  prepare(command: RunningCommand): void {
+    this.#meter?.verify(command);
+    adoptState(this.#machine, `${this.#machine.name}.${command.invocation.method.name}`);
+  }
+
+  commit(): void {}
+
+  rollBack(): void {
+    this.#checkpoint.restore();
+    try {
+      if (this.#restoreHidden) withoutLimits(this.#restoreHidden);
+    } catch {
+      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
+      this.#checkpoint.restore();
+    }
+  }
+}
+
+/** Whether a class has fields that are not state. They differ between replicas, and may abort the undo log of only one. */
+export function hasLocalFields({ derived, instance }: RegisteredMachine): boolean {
+  return derived.names.size > 0 || instance.snapshot !== undefined;
 }
 
 /**
- * Runs a command. If it throws or stores a value that is not data, this throws, and the fields are as before.
+ * Adds the stored values of a command to a digest.
  *
- * @param method The name of the command.
- * @param attempt Runs the method. Called again if the undo log cannot record it.
+ * @param log `undefined` after a run with a checkpoint.
+ * @param mayDiffer Whether another replica may have chosen the other method, or its undo log may have seen other writes.
  */
-export function protectFields(
+export function digestChanges(
+  digest: Digest,
   machine: RegisteredMachine,
-  method: string,
-  attempt: () => RunningCommand,
-  { digest, meter, views, writes }: ChangeObservers,
+  log: UndoLog | undefined,
+  mayDiffer: boolean,
 ): void {
-  const local = writes && views ? combineObservers(writes, views) : (writes ?? views);
-  const metering = meter?.observer;
-  const log = new UndoLog(
-    machine,
-    local && metering ? combineObservers(local, metering) : (local ?? metering),
-  );
-  try {
-    if (meter?.needsCheckpoint) log.abort();
-    log.run(() => {
-      const command = attempt();
-      if (!log.isAborted) meter?.verify(command, log);
-    });
-    if (digest) digestChanges(digest, machine, log);
-    return;
-  } catch (thrown) {
-    if (!log.isAborted) throw thrown;
-    rethrowFault();
-    if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
-  } finally {
-    if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
-  }
-  restartIfInterrupted();
-  views?.settle();
-  meter?.beforeCheckpoint();
-  runWithCheckpoint(machine, method, attempt, meter);
-  if (digest) digestChanges(digest, machine, undefined);
-}
-
-/** @param log `undefined` after a run with a checkpoint. */
-function digestChanges(digest: Digest, machine: RegisteredMachine, log: UndoLog | undefined): void {
   const { instance, key } = machine;
   // An entity with hooks is encoded after each command, and its store adds those bytes.
   if (instance.snapshot || (key !== undefined && instance.restored)) return;
-  // The undo log cannot tell a write to a cache from a write to the state, and another replica may have no undo log.
-  if (machine.derived.names.size > 0) digestSample(digest, machine);
+  if (mayDiffer) digestSample(digest, machine);
   else if (log) log.addWritesTo(digest);
   else digestFields(digest, machine);
-}
-
-/** Runs a command again whose changes the undo log could not record. Costs two copies of the state. */
-function runWithCheckpoint(
-  machine: RegisteredMachine,
-  method: string,
-  attempt: () => RunningCommand,
-  meter: CommandMeter | undefined,
-): void {
-  machine.onGrowth?.(Infinity);
-  const checkpoint = new Checkpoint(machine.instance);
-  const restoreHidden = checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
-  rethrowFault();
-  try {
-    const command = attempt();
-    meter?.verify(command);
-    adoptState(machine, `${machine.name}.${method}`);
-  } catch (thrown) {
-    checkpoint.restore();
-    try {
-      if (restoreHidden) withoutLimits(restoreHidden);
-    } catch {
-      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
-      checkpoint.restore();
-    }
-    throw thrown;
-  }
 }
 
 /**
  * Returns a function that restores what only the machine's own hooks can reach. Only that function throws.
  */
-function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
+function saveHiddenState(machine: RegisteredMachine): () => void {
   if (machine.instance.snapshot) {
     const getState = memoizeOutcome(() => encodeMachineState(machine));
     return () => resetMachineState(machine, getState());
@@ -125,8 +159,13 @@ function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
   return () => rebuildDerived(machine);
 }
 
-/** Passes the changes of a command to several observers. */
-export function combineObservers(...observers: readonly AccessObserver[]): AccessObserver {
+/** Passes the changes of a command to both observers. */
+function combineObservers(
+  one: AccessObserver | undefined,
+  other: AccessObserver | undefined,
+): AccessObserver | undefined {
+  if (!one || !other) return one ?? other;
+  const observers = [one, other];
   return {
     read() {},
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),

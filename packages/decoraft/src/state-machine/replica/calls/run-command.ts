@@ -17,7 +17,7 @@ import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callHook, describeCommand, getMachineMember } from '../registry/operation.js';
 import type { CommandPosition } from '../common/position.js';
 import { type CommandMethod, type Invocation, RunningCommand } from '../execution/running-command.js';
-import { Transaction, type TransactionGroup } from './transaction.js';
+import { type NestedChangeListener, Transaction, type TransactionGroup } from './transaction.js';
 import { CallFailed } from '../execution/user-calls.js';
 
 /**
@@ -50,7 +50,7 @@ export interface CommandRunnerOptions extends TransactionGroup {
   readonly live: LiveResults;
 }
 
-export interface CommandListeners {
+export interface CommandListeners extends NestedChangeListener {
   readonly onCommand?: CommandListener;
   /** Called before a command runs on a machine, or on its instance with this key. Must not throw. */
   readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
@@ -246,7 +246,7 @@ export class CommandRunner {
 
   /** Runs a command or hook as the call of the current step. Returns its result, or throws its error. */
   execute(invocation: Invocation, transaction: Transaction): Uint8Array {
-    const { calls, features, listeners, live, machines } = this.#options;
+    const { calls, listeners, live, machines } = this.#options;
     const { args, key, method } = invocation;
     const { id } = method.machine;
     listeners.beforeChange?.(id, key);
@@ -254,29 +254,35 @@ export class CommandRunner {
     const wake = machines.getInstances(id).prepareChange(invocation, transaction);
     const command = calls.runLogged(describeCommand(method, key, args, transaction.position), () => {
       const { machine } = transaction.begin(wake(), invocation);
-      const watched = live.find(id);
+      // An entity reports its own changes, by the names of its fields.
+      const watched = key === undefined ? live.find(id) : undefined;
       return watched
         ? watched.runCommand(machine, (writes) => complete(transaction, writes))
         : complete(transaction);
     });
     this.afterChange?.(command);
-    const { guard } = features;
-    if (key !== undefined && guard?.hasSubscribersToCheck(command.machine)) {
-      // The command has succeeded, so a fault of the access rule must not fail it.
+    const { guard } = this.#options.features;
+    const guarded = [command, ...command.nested].filter(
+      ({ machine }) => machine.key !== undefined && guard?.hasSubscribersToCheck(machine),
+    );
+    // The command has succeeded, so a fault of an access rule must not fail it. The events follow the last check.
+    for (const changed of guarded)
       calls.addStep(() => {
-        guard.changed(command.machine);
-        this.#publish(command);
+        guard!.changed(changed.machine);
+        if (changed === guarded.at(-1)) this.#publish(command);
       });
-    } else this.#publish(command);
+    if (guarded.length === 0) this.#publish(command);
     return command.result;
   }
 
-  /** Publishes the events of a command that has succeeded, and removes the rest of an instance that it has destroyed. */
-  #publish({ isDestroyed, machine, notifications, obstacles, position }: RunningCommand): void {
+  /** Publishes the events of a command that has succeeded, and removes the rest of the instances that it has destroyed. */
+  #publish(command: RunningCommand): void {
     const { effects, features, messages, subscriptions, tables } = this.#options;
-    if (isDestroyed) {
-      messages.cancelTimers({ machine: machine.id, key: machine.key });
-      tables.destroy(machine);
+    const { machine, nested, notifications, obstacles, position } = command;
+    for (const { isDestroyed, machine: changed } of [command, ...nested]) {
+      if (!isDestroyed) continue;
+      messages.cancelTimers({ machine: changed.id, key: changed.key });
+      tables.destroy(changed);
     }
     // The letters of this instance may wait for a quota that no longer applies to them.
     if (obstacles.cleanup === 'begins') messages.wake({ machine: machine.id, key: machine.key });

@@ -1,11 +1,14 @@
 import { callGuard, type CheckAccess, type Principal, withoutLimits } from '../../../base/index.js';
 import {
   type Call,
+  type IndexRange,
+  isBuilding,
   isIndex,
   isReservedMachine,
   LIST_KEYS,
   type Operation,
   type Outcome,
+  type PartPage,
 } from '../../../protocol/index.js';
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
@@ -15,9 +18,10 @@ import { detachError, toErrorOutcome } from '../common/entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { Features } from '../registry/seams.js';
+import type { Features, RuleRunner } from '../registry/seams.js';
 import type { MachineViews } from '../execution/machine-views.js';
 import type { TableStores } from '../tables/table-stores.js';
+import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from '../execution/live-queries.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
@@ -38,8 +42,7 @@ export interface QueryRunnerOptions {
   readonly tables: TableStores;
   readonly rows: GroupRows;
   readonly views: MachineViews;
-  /** Returns the log time. */
-  readonly getTime: () => number;
+  readonly nesting: NestingGroup;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -56,7 +59,7 @@ export class QueryRunner {
    * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
    */
   run(received: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { calls, checker, codec, indexes, machines } = this.#options;
+    const { calls, checker, codec, machines } = this.#options;
     this.#options.rows.cache.trim();
     const call = machines.translate(received);
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
@@ -64,7 +67,7 @@ export class QueryRunner {
     const args = bound.readNew(parsed);
     const { instances, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
-    if (isIndex(operation)) return codec.encode(indexes.open(bound, args, principal)());
+    if (isIndex(operation)) return codec.encode(this.#openIndex(bound, args, principal)());
     // A query may change its arguments, so a second try decodes its own.
     const unused = [args];
     const key = instances.keys && String(args[0]);
@@ -89,9 +92,48 @@ export class QueryRunner {
     const { instances, operation } = bound;
     const key = instances.keys && String(bound.readNew(args)[0]);
     return calls.runLocal(describeCommand(bound, key, args, { principal }), () => {
-      if (isGuarded && principal) features.guard?.checkDelegated(instances.read(key), operation, principal);
+      if (isGuarded && principal) {
+        const machine = instances.read(key);
+        this.withRules({ machine, isLogged: false, principal }, (rules) =>
+          features.guard?.checkDelegated(machine, operation, principal, rules),
+        );
+      }
       return this.#runMethod(bound, bound.readNew(args), principal);
     });
+  }
+
+  /** Runs access rules outside of a command or query. */
+  withRules<Result>(root: Root, work: (rules: RuleRunner) => Result): Result {
+    const nested = new NestedCalls(this.#options.nesting, root);
+    try {
+      return work(nested);
+    } finally {
+      nested.close();
+    }
+  }
+
+  /**
+   * Throws if the query of an index is refused now. Otherwise returns the function that reads its page. That
+   * function does not depend on the caller, so all callers with equal arguments share a live result.
+   */
+  #openIndex(
+    bound: BoundOperation,
+    args: readonly unknown[],
+    principal: Principal | undefined,
+  ): () => PartPage {
+    const { calls, indexes, machines } = this.#options;
+    const { machine: active, name, where } = bound;
+    const range = args[0] as IndexRange;
+    const rule = { machine: active, method: `the access rule of ${where}`, principal };
+    // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
+    for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : [])
+      calls.runLocal(rule, () =>
+        this.withRules({ machine, isLogged: false, principal }, (rules) =>
+          indexes.checkAccess(machine, name, range, principal!, rules),
+        ),
+      );
+    const index = indexes.machines.get(active.id)!.open(name, where);
+    return () => index.readPages(range)[0]!;
   }
 
   #runMethod(bound: BoundOperation, args: readonly unknown[], principal: Principal | undefined): Uint8Array {
@@ -100,8 +142,9 @@ export class QueryRunner {
     let result: Uint8Array | undefined;
     observer?.started();
     try {
-      result = this.#verify(machine, operation, () =>
-        new QueryCaller(principal).run(() => bound.call(machine, args)),
+      const caller = new QueryCaller(principal);
+      result = this.#verify({ machine, isLogged: false, principal, caller }, operation, (nested) =>
+        caller.run(() => nested.runMethod(() => bound.call(machine, args))),
       );
       return result;
     } catch (thrown) {
@@ -118,51 +161,72 @@ export class QueryRunner {
     onChange: () => void,
     checkAccess?: CheckAccess,
   ): WatchedResult | { outcome: Outcome } {
-    const { calls, checker, codec, indexes, live, machines } = this.#options;
+    const { checker, live, machines } = this.#options;
     this.#options.rows.cache.trim();
     const call = machines.translate(received);
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
-    const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
-    const args = bound.parse(call.args, principal);
-    bound.check(args);
+    // Callers share results, but each has its own check of the access, which depends on the state too.
+    return live.watchChecked(onChange, (listener) => {
+      const { bound, caller } = checker.admit('qry', call, checkAccess);
+      const args = bound.parse(call.args, caller);
+      bound.check(args);
+      return this.#watchAdmitted(bound, { ...call, args }, caller, listener);
+    });
+  }
+
+  #watchAdmitted(
+    bound: BoundOperation,
+    call: Call,
+    principal: Principal | undefined,
+    onChange: () => void,
+  ): WatchedResult {
+    const { calls, codec, live } = this.#options;
     const { instances, operation } = bound;
+    const { args } = call;
     const caller = new QueryCaller(principal);
     if (isIndex(operation)) {
-      const list = indexes.open(bound, bound.read(args), principal);
-      return live.watch(bound.machine, { ...call, args, caller }, onChange, () =>
+      const list = this.#openIndex(bound, bound.read(args), principal);
+      return live.watch(bound.machine, { ...call, caller }, onChange, () =>
         toKeptOutcome(codec.encode(list())),
       );
     }
     const machine = instances.read(instances.keys && bound.read(args)[0]);
-    const query = (self: RegisteredMachine): Uint8Array => {
+    const query = (self: RegisteredMachine, nested: NestedCalls): Uint8Array => {
       try {
-        return caller.run(() => bound.run(self, args));
+        return caller.run(() => nested.runMethod(() => bound.run(self, args)));
       } catch (thrown) {
         // The data of the error counts as read.
         throw detachError(codec, thrown);
       }
     };
-    return live.watch(machine, { ...call, args, caller }, onChange, (reads) =>
+    return live.watch(machine, { ...call, caller }, onChange, (reads) =>
       calls.runLocal(describeCommand(bound, machine.key, args, { principal }), () => {
         try {
           // After an interrupted try, an entity has another instance.
           const current = instances.read(machine.key);
-          return toKeptOutcome(this.#verify(current, operation, () => reads.run(current, query)));
+          const root = { machine: current, isLogged: false, principal, caller };
+          return toKeptOutcome(
+            this.#verify(root, operation, (nested) => reads.run(current, (self) => query(self, nested))),
+          );
         } catch (thrown) {
+          // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
+          if (isBuilding(thrown)) throw thrown;
           return toErrorOutcome(codec, thrown);
         }
       }),
     );
   }
 
-  #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
-    const { features, getTime, tables } = this.#options;
+  #verify(root: Root, operation: Operation, query: (nested: NestedCalls) => Uint8Array): Uint8Array {
+    const { features, nesting, tables } = this.#options;
     const { queryVerifier } = features;
+    const { machine } = root;
+    const nested = new NestedCalls(nesting, root);
     try {
       const read = (): Uint8Array =>
-        runInRealm(findRealm(machine.instance), createQuerySources(getTime()), () =>
-          tables.read(machine, query),
+        runInRealm(findRealm(machine.instance), createQuerySources(nesting.time, nested), () =>
+          tables.read(machine, () => query(nested)),
         );
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
     } catch (thrown) {
@@ -170,6 +234,7 @@ export class QueryRunner {
       if (callGuard.fault && machine.derived.names.size > 0) this.#discardCaches(machine);
       throw thrown;
     } finally {
+      nested.close();
       // The query may have caught the error.
       this.#options.rows.assertReadable();
     }

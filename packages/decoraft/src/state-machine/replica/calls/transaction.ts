@@ -33,44 +33,62 @@
  * directly. `protect-fields.ts` has recorded the old value, and puts it back. A few checks need the final fields, for
  * example to encode them. If one of those fails, the instance is rebuilt from its encoded state instead.
  *
+ * Suppose that `pay` calls `ref(Account, 'accounts', to).deposit(cents)` instead of sending a message. Bob's entity then
+ * *joins* the transaction, and gets a column of its own in that table: see `attempt.ts`. No entity commits before all
+ * have passed their checks. `nested-calls.ts` makes the call itself.
+ *
  * The same steps serve runs that never commit: a full node rehearses a command to see whether it adds data, and
  * development repeats it on a copy to see whether it is deterministic.
  */
+import { rethrowFault } from '../../../base/index.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { createFixedSources } from '../../realm/sources.js';
 import { reportBug } from '../../state/bugs.js';
+import { hasRestarted, restartIfInterrupted } from '../../state/interruptions.js';
 import type { AccessObserver } from '../../state/object-graph.js';
-import { ABORTED, UndoLog } from '../../state/undo-log.js';
-import { detachError } from '../common/entry-result.js';
+import type { UndoLog } from '../../state/undo-log.js';
+import { isHook } from '../common/delivery.js';
+import type { CommandPosition } from '../common/position.js';
 import type { NewEvent } from '../events/event-sink.js';
+import type { WriteSet } from '../execution/live-queries.js';
+import type { MachineViews } from '../execution/machine-views.js';
+import { Obstacles } from '../execution/obstacles.js';
+import type { TableOpener } from '../execution/open-tables.js';
+import type { CommandGroup, Invocation, RunningCommand, Trace } from '../execution/running-command.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import type { Participant } from '../registry/instances.js';
 import type { OwnSnapshots } from '../registry/own-snapshots.js';
-import type { RegisteredMachine } from '../machines/registration.js';
-import { isHook } from '../common/delivery.js';
 import type { CommandMeter, Features, VerifiedTransaction } from '../registry/seams.js';
-import type { MachineViews } from '../execution/machine-views.js';
-import type { TableOpener } from '../execution/open-tables.js';
-import type { WriteSet } from '../execution/live-queries.js';
-import { Obstacles } from '../execution/obstacles.js';
-import type { CommandPosition } from '../common/position.js';
-import { type ChangeObservers, combineObservers, protectFields } from './protect-fields.js';
+import { Attempt, type AttemptOptions } from './attempt.js';
+import { NestedCalls, type NestingGroup } from './nested-calls.js';
 import {
-  type CommandGroup,
-  type Invocation,
-  RunningCommand,
-  type Trace,
-} from '../execution/running-command.js';
-import type { UserCalls } from '../execution/user-calls.js';
-
-/** Thrown after a rehearsal, because an undo log only rolls back a function that throws. */
-const REHEARSED = new Error('the rehearsal has ended');
+  type ChangeObservers,
+  CheckpointedFields,
+  LoggedFields,
+  type ProtectedFields,
+  UNPROTECTED,
+} from './protect-fields.js';
 
 export interface TransactionGroup extends CommandGroup {
-  readonly calls: UserCalls;
+  readonly calls: NestingGroup['calls'];
   readonly features: Features;
+  readonly nesting: NestingGroup;
   readonly ownSnapshots: OwnSnapshots;
   readonly tables: TableOpener;
   readonly views: MachineViews;
+  readonly listeners: NestedChangeListener;
+}
+
+export interface NestedChangeListener {
+  /** Called before another entity gets its first command of an attempt, which may roll back. Must change nothing. */
+  readonly beforeNestedChange?: (entity: RegisteredMachine) => void;
+}
+
+/** Looks at a run whose changes are about to be undone. */
+export interface Rehearsal<Result> {
+  /** Called before another entity gets its first command. */
+  readonly onJoined: (entity: RegisteredMachine) => void;
+  inspect(command: RunningCommand, log: UndoLog | undefined): Result;
 }
 
 export class Transaction implements VerifiedTransaction {
@@ -81,8 +99,9 @@ export class Transaction implements VerifiedTransaction {
   #invocation: Invocation | undefined;
   /** Charges a single machine. An entity keeps its charges in its record, so its participant has them. */
   #meter: CommandMeter | undefined;
+  #nested: NestedCalls | undefined;
   /** The latest attempt, with its pending output. */
-  #command: RunningCommand | undefined;
+  #attempt: Attempt | undefined;
 
   constructor(group: TransactionGroup, position: CommandPosition) {
     this.#group = group;
@@ -103,10 +122,16 @@ export class Transaction implements VerifiedTransaction {
     return this.#invocation!;
   }
 
+  get isRepeatable(): boolean {
+    const { changes, hasFailedLate } = this.#attempt!;
+    return changes.length === 1 && !hasFailedLate;
+  }
+
   /** Must precede all other steps. A call that was interrupted begins again, perhaps with another instance. */
   begin(participant: Participant, invocation: Invocation): this {
     this.#participant = participant;
     this.#invocation = invocation;
+    this.#nested = this.#createNestedCalls(participant.machine, this.obstacles);
     this.obstacles.canRollBack = participant.machine.isTransactional;
     return this;
   }
@@ -114,26 +139,24 @@ export class Transaction implements VerifiedTransaction {
   /**
    * Runs the method and all checks. If this throws, {@link rollBack} must follow, and otherwise {@link commit}.
    *
-   * @param writes Receives the changes of the fields, for live queries.
+   * @param writes Receives the changes of a single machine, for live queries.
    */
   prepare(writes?: WriteSet): void {
-    const { calls, features, ownSnapshots, views } = this.#group;
+    const { features, views } = this.#group;
     const { machine, position } = this;
     const { name, observer } = this.invocation.method;
     this.#checkAccess();
     const copies = views.prepareChange(machine.id);
     machine.pending.reset(machine.instance);
     this.#meter = features.openMeter?.(this);
-    const observers = { digest: calls.digest.running, meter: this.#meter, views: copies, writes };
-    const run = (trace?: Trace): void => this.#changeFields(observers, trace);
+    const observers = { meter: this.#meter, views: copies, writes };
+    const run = (trace?: Trace): void => this.#changeState(observers, trace);
     observer?.started();
     try {
       // Storing an object runs its getters, so the realm must last longer than the method.
       runInRealm(findRealm(machine.instance), createFixedSources(position.time), () =>
         features.commandVerifier ? features.commandVerifier.run(this, run) : run(),
       );
-      this.#participant!.prepare?.(this.#command!);
-      ownSnapshots.verify(machine);
     } catch (thrown) {
       observer?.ended(true);
       reportBug(machine, name, thrown);
@@ -144,53 +167,73 @@ export class Transaction implements VerifiedTransaction {
 
   /** Stores all changes. The caller publishes the events of the result. */
   commit(): RunningCommand {
-    const command = this.#command!;
+    const { changes, first } = this.#attempt!;
     const digest = this.#group.calls.digest.running;
-    this.#meter?.commit(command);
-    this.#storeOutput(command);
-    if (digest) command.addOutputTo(digest);
-    this.#participant!.commit?.(command);
-    return command;
+    this.#meter?.commit(first.command);
+    for (const { command, fields, participant } of changes) {
+      this.#storeOutput(command);
+      if (digest) command.addOutputTo(digest);
+      participant.commit?.(command, fields.log);
+    }
+    this.#nested!.close();
+    return first.command;
   }
 
   rollBack(): void {
     // A machine without rollback keeps its changed fields, which may refer to the new rows and timers.
-    if (this.#command && !this.machine.isTransactional) this.#storeOutput(this.#command);
-    this.#command = undefined;
+    if (this.#attempt && !this.machine.isTransactional) this.#storeOutput(this.#attempt.first.command);
+    this.#attempt = undefined;
     this.#participant!.rollBack?.();
+    this.#nested!.close();
   }
 
   /**
-   * Runs the method on the real state, lets `inspect` look at the changes, and undoes them.
+   * Runs the method on the real state, lets the rehearsal look at the changes, and undoes them.
    *
    * @returns `undefined` if the undo log cannot record the method.
    * @throws What the access rule or the method throws.
    */
-  rehearse<Result>(
-    observer: AccessObserver,
-    inspect: (command: RunningCommand, log: UndoLog) => Result,
-  ): Result | undefined {
+  rehearse<Result>(observer: AccessObserver, rehearsal: Rehearsal<Result>): Result | undefined {
     const { machine } = this;
-    this.#checkAccess();
     // A snapshot that is being written may still read this state, so it must observe these writes too.
-    const views = this.#group.views.prepareChange(machine.id);
-    const log = new UndoLog(machine, views ? combineObservers(observer, views) : observer);
-    let result: Result | undefined;
+    const fields = new LoggedFields(machine, {
+      rehearsal: observer,
+      views: this.#group.views.prepareChange(machine.id),
+    });
     try {
-      log.run(() => {
-        result = inspect(this.#run(this.#createAttempt(machine, this.obstacles)), log);
-        throw REHEARSED;
-      });
+      const result = this.#rehearse(fields, rehearsal);
+      return fields.log.isAborted ? undefined : result;
     } catch (thrown) {
-      if (thrown !== REHEARSED && !log.isAborted) throw thrown;
+      if (fields.log.isAborted) return undefined;
+      throw thrown;
     }
-    return log.isAborted ? undefined : result;
   }
 
-  runOnCopy(copy: RegisteredMachine, trace?: Trace): RunningCommand {
+  /** Like {@link rehearse}, without an undo log. The transaction must have begun with a copy of the instance. */
+  rehearseOnCopy<Result>(rehearsal: Rehearsal<Result>): Result {
+    return this.#rehearse(UNPROTECTED, rehearsal);
+  }
+
+  #rehearse<Result>(fields: ProtectedFields, rehearsal: Rehearsal<Result>): Result {
+    const nested = this.#nested!;
+    try {
+      this.#checkAccess();
+      const attempt = this.#createAttempt({ fields, hasLogs: false, onJoined: rehearsal.onJoined });
+      return attempt.rehearse(() => {
+        attempt.run(nested, this.#checkOutput);
+        return rehearsal.inspect(attempt.first.command, fields.log);
+      });
+    } finally {
+      nested.close();
+    }
+  }
+
+  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void {
     const obstacles = new Obstacles(this.position);
     obstacles.canRollBack = copy.isTransactional;
-    return this.#run(this.#createAttempt(copy, obstacles, trace));
+    const attempt = this.#createAttempt({ fields: UNPROTECTED, hasLogs: false, obstacles, trace }, copy);
+    // These calls are never closed: that could evict the instance whose first run is still pending.
+    attempt.rehearse(() => attempt.run(this.#createNestedCalls(copy, obstacles), this.#checkOutput));
   }
 
   #checkAccess(): void {
@@ -199,48 +242,67 @@ export class Transaction implements VerifiedTransaction {
     if (!guard || !principal) return;
     const { machine } = this;
     const { name } = this.invocation.method;
-    if (cause === 'client' && machine.key !== undefined) guard.checkCommand(machine, name, principal);
-    if (message?.isGuarded) guard.checkDelegated(machine, { kind: 'cmd', name }, principal);
+    const rules = this.#nested!;
+    if (cause === 'client' && machine.key !== undefined) guard.checkCommand(machine, name, principal, rules);
+    if (message?.isGuarded) guard.checkDelegated(machine, { kind: 'cmd', name }, principal, rules);
   }
 
-  /** Runs the method. If this throws, the fields are as before. */
-  #changeFields(observers: ChangeObservers, trace: Trace | undefined): void {
+  /** Runs the method, and runs it again if an undo log cannot record it. If this throws, the fields are as before. */
+  #changeState(observers: ChangeObservers, trace: Trace | undefined): void {
     const { machine } = this;
-    const attempt = (): RunningCommand => {
-      this.#command = this.#createAttempt(machine, this.obstacles, trace);
+    if (!machine.isTransactional) return this.#tryOnce(UNPROTECTED, trace);
+    if (!this.#meter?.needsCheckpoint && !hasRestarted()) {
       try {
-        return this.#run(this.#command);
+        return this.#tryOnce(new LoggedFields(machine, observers), trace);
       } catch (thrown) {
-        throw thrown === ABORTED || !machine.isTransactional
-          ? thrown
-          : detachError(this.#group.codec, thrown);
+        const attempt = this.#attempt!;
+        if (!attempt.isAborted) throw thrown;
+        rethrowFault();
+        const refusal = attempt.findRefusal();
+        if (refusal) throw refusal;
       }
-    };
-    if (machine.isTransactional) protectFields(machine, this.invocation.method.name, attempt, observers);
-    else attempt();
+    }
+    restartIfInterrupted();
+    this.#tryOnce(new CheckpointedFields(machine, observers), trace);
   }
 
-  /** @param machine The instance of the transaction, or a copy of it. Both read the same rows. */
-  #createAttempt(machine: RegisteredMachine, obstacles: Obstacles, trace?: Trace): RunningCommand {
-    const { invocation, position } = this;
-    const group = this.#group;
-    const tables = group.tables.open(this.machine, obstacles);
-    return new RunningCommand({ group, position, obstacles, invocation, machine, tables, trace });
+  #tryOnce(fields: ProtectedFields, trace: Trace | undefined): void {
+    const { calls, listeners, ownSnapshots } = this.#group;
+    const onJoined = listeners.beforeNestedChange;
+    const attempt = this.#createAttempt({ fields, hasLogs: fields.log !== undefined, trace, onJoined });
+    this.#attempt = attempt;
+    attempt.protect(() => {
+      attempt.run(this.#nested!, this.#checkOutput);
+      attempt.settle(calls.digest.running, () => ownSnapshots.verify(this.machine));
+    });
   }
 
-  /** Runs the method, and then the checks whose errors the method must not be able to catch. */
-  #run(command: RunningCommand): RunningCommand {
-    const { invocation, machine, notifications, obstacles } = command;
-    command.run();
+  #createNestedCalls(machine: RegisteredMachine, obstacles: Obstacles): NestedCalls {
+    const { principal } = this.position;
+    return new NestedCalls(this.#group.nesting, { machine, isLogged: true, principal, obstacles });
+  }
+
+  #createAttempt(
+    options: Omit<AttemptOptions, 'group' | 'obstacles' | 'position'> & { readonly obstacles?: Obstacles },
+    machine = this.machine,
+  ): Attempt {
+    const { fields, hasLogs, obstacles = this.obstacles, onJoined, trace } = options;
+    const all = { group: this.#group, position: this.position, obstacles, fields, hasLogs, onJoined, trace };
+    return new Attempt(all, this.#participant!, this.invocation, machine);
+  }
+
+  /** Follows the method, so that the method cannot catch these errors. */
+  readonly #checkOutput = (command: RunningCommand): void => {
+    const { invocation, machine, nested, notifications, obstacles } = command;
     // A user above its quota must be able to destroy an entity, even if that notifies another.
     if (!command.isDestroyed) obstacles.shortage ??= obstacles.debt;
     const error = obstacles.findError();
     if (error) throw error;
-    if (notifications.length > 0 && machine.isTransactional)
-      obstacles.demand(() => this.assertRoomForEvents(machine, invocation.method.name, notifications));
-    this.#participant!.inspect?.(command);
-    return command;
-  }
+    if (notifications.length === 0 || !machine.isTransactional) return;
+    const sources = new Map([command, ...nested].map((each) => [each.machine.id, each.machine]));
+    for (const source of sources.values())
+      obstacles.demand(() => this.assertRoomForEvents(source, invocation.method.name, notifications));
+  };
 
   /**
    * @param events Missing for a machine without rollback, which is checked before its method runs.

@@ -6,32 +6,60 @@
  * and a key. Objects count by identity, so the path to them does not matter. If the undo log cannot run, a
  * query counts as reading the whole machine, and a command as writing all of it, unless they name
  * their keys. Rows count by the intervals that a query has read.
+ *
+ * The objects of an entity change with each sleep. So its reads and writes are pairs of its key and the name of a
+ * field. Two fields may share an object, so a change within any object counts for all fields that hold objects.
+ *
+ * A query that calls other entities has one {@link ReadSet} for each of their classes.
  */
 import { areEqualBytes, getBytes, type RowKey, type RowRange } from '../../../base/index.js';
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
 import { getRangeThrough, Intervals, type MachineRows } from '../../../rows/index.js';
 import type { QueryCaller } from '../../api/query-context.js';
-import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
+import { type AccessObserver, ALL_KEYS, isReference, type Properties } from '../../state/object-graph.js';
 import { hasPrivateMethods } from '../../state/private-fields.js';
 import { UndoLog } from '../../state/undo-log.js';
-import type { RegisteredMachine } from '../machines/registration.js';
+import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
 import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
 const MAX_READS = 10_000;
 /** Stands for the whole state of a machine. Every command writes it. */
 const WHOLE_MACHINE = {};
-/**
- * Stands for the keys of entities, whose objects change with each sleep, and for those of {@link
- * dependOnKey}.
- */
+/** Stands for the keys of {@link dependOnKey}. */
 const KEYS = {};
+/** Each reader of an entity reads this. Only its creation, its removal, and changes of unknown extent write it. */
+const EXISTENCE = Symbol('existence');
+/** Stands for the contents of all objects in the fields of an entity. */
+const OBJECTS = Symbol('objects');
+
+/** An object of a single machine, or the key of an entity. */
+type Target = object | string;
 
 /** Set while a query or command runs whose reads or writes the undo log cannot see. */
 let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
 
-/** Set while a live query runs. */
-let runningReads: ReadSet | undefined;
+/** The reads of one run of a query, by machine. */
+type Reads = Map<MachineId, ReadSet>;
+
+/** Set while a live query, or the check of its access, runs. */
+let runningReads: Reads | undefined;
+
+/** Returns `undefined` unless a live query is running. */
+function findReads(machine: MachineId): ReadSet | undefined {
+  if (runningReads && !runningReads.has(machine)) runningReads.set(machine, new ReadSet());
+  return runningReads?.get(machine);
+}
+
+function collectReads<Result>(reads: Reads, work: () => Result): Result {
+  const outer = runningReads;
+  runningReads = reads;
+  try {
+    return work();
+  } finally {
+    runningReads = outer;
+  }
+}
 
 /** Rows whose reads and writes live queries follow. */
 export interface WatchedRows extends Pick<MachineRows, 'find' | 'replace' | 'scan'> {
@@ -59,10 +87,6 @@ export function invalidateKey(key?: string): void {
   keyObserver?.write(KEYS, key ?? ALL_KEYS);
 }
 
-function dependOnRow(key: RowKey): void {
-  runningReads?.readRows({ from: key, to: `${key}\0` });
-}
-
 function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): Result {
   keyObserver = observer;
   try {
@@ -87,22 +111,25 @@ export function areEqualOutcomes(one: Outcome, other: Outcome): boolean {
   return other.kind === 'error' && one.message === other.message && areEqualBytes(one.data, other.data);
 }
 
-/** Whether the methods of a machine accept a proxy as `this`. `#` methods do not. */
-const acceptsProxy = new WeakMap<object, boolean>();
+const acceptsProxyByClass = new WeakMap<object, boolean>();
 
-/** The reads of one run of a query. */
+/** Whether the methods of a machine accept a proxy as `this`. `#` methods do not. */
+function acceptsProxy(instance: RegisteredMachine['instance']): boolean {
+  const type = instance.constructor;
+  if (!acceptsProxyByClass.has(type)) acceptsProxyByClass.set(type, !hasPrivateMethods(instance));
+  return acceptsProxyByClass.get(type)!;
+}
+
+/** The reads of one run of a query within one machine. */
 export class ReadSet implements AccessObserver {
-  readonly keys = new Map<object, Set<unknown>>();
+  readonly keys = new Map<Target, Set<unknown>>();
   readonly ranges: RowRange[] = [];
   #count = 0;
   #log: UndoLog | undefined;
 
   /** Runs a query, and runs it again without proxies if they have failed. */
   run<Result>(machine: RegisteredMachine, query: (self: RegisteredMachine) => Result): Result {
-    if (machine.key !== undefined) {
-      this.read(KEYS, machine.key);
-      return query(machine);
-    }
+    if (machine.key !== undefined) return query(this.observeEntity(machine, machine.key));
     if (!machine.isTransactional) {
       try {
         return observeKeys(this, () => query(machine));
@@ -124,7 +151,42 @@ export class ReadSet implements AccessObserver {
     return query(machine);
   }
 
-  read(target: object, property: unknown): void {
+  /** Returns an entity whose fields report their reads. */
+  observeEntity(machine: RegisteredMachine, key: string): RegisteredMachine {
+    const { instance, tables } = machine;
+    const readAll = (): void => this.read(key, ALL_KEYS);
+    this.read(key, EXISTENCE);
+    // Hooks may compute any field from any other.
+    if (instance.restored || instance.snapshot || !acceptsProxy(instance)) {
+      readAll();
+      return machine;
+    }
+    const proxy = new Proxy(instance, {
+      get: (target, name, receiver): unknown => {
+        const value: unknown = Reflect.get(target, name, receiver);
+        const isMethod = typeof value === 'function';
+        if (isMethod || name === 'key' || tables.includes(name as string)) return value;
+        this.read(key, name);
+        if (isReference(value)) this.read(key, OBJECTS);
+        return value;
+      },
+      has: (target, name) => {
+        this.read(key, name);
+        return name in target;
+      },
+      ownKeys: (target) => {
+        readAll();
+        return Reflect.ownKeys(target);
+      },
+      getOwnPropertyDescriptor: (target, name) => {
+        readAll();
+        return Reflect.getOwnPropertyDescriptor(target, name);
+      },
+    });
+    return copyMachine(machine, { instance: proxy });
+  }
+
+  read(target: Target, property: unknown): void {
     // A change of an array may move all of its elements.
     const key = Array.isArray(target) ? ALL_KEYS : property;
     let keys = this.keys.get(target);
@@ -151,8 +213,7 @@ export class ReadSet implements AccessObserver {
 
   #observeFields(machine: RegisteredMachine, log: UndoLog): RegisteredMachine {
     const { instance } = machine;
-    if (!acceptsProxy.has(instance)) acceptsProxy.set(instance, !hasPrivateMethods(instance));
-    if (!acceptsProxy.get(instance)) {
+    if (!acceptsProxy(instance)) {
       this.read(instance, ALL_KEYS);
       return machine;
     }
@@ -209,54 +270,57 @@ function getContent(value: object): Uint8Array {
   return getBytes(value instanceof Date ? Float64Array.of(value.getTime()) : value);
 }
 
-interface Entry extends WatchedResult {
-  readonly id: string;
-  readonly reads: ReadSet['keys'];
-  /** Each removes one of its ranges from the index. */
-  readonly removals: (() => void)[];
-  readonly listeners: Set<() => void>;
+/** One run of a query, while nothing that it has read has changed. */
+class Entry {
+  readCount = 0;
+  readonly listeners = new Set<() => void>();
+  /** Each removes the entry from one index. */
+  readonly removals: (() => void)[] = [];
+
+  readonly unwatch = (onChange: () => void): void => {
+    if (this.listeners.delete(onChange) && this.listeners.size === 0) this.invalidate();
+  };
+
+  invalidate(): void {
+    for (const remove of this.removals.splice(0)) remove();
+    const listeners = [...this.listeners];
+    this.listeners.clear();
+    for (const onChange of listeners) onChange();
+  }
 }
 
-/** The valid results of one machine, indexed by their reads. */
-class MachineResults {
-  readonly entries = new Map<string, Entry>();
-  readonly #readers = new Map<object, Map<unknown, Set<Entry>>>();
+/** The valid results that have read one machine, indexed by their reads. */
+class MachineReaders {
+  readonly entries = new Set<Entry>();
+  readonly #readers = new Map<Target, Map<unknown, Set<Entry>>>();
   readonly #rowReaders = new Intervals<Entry>();
   /** The machine's fields at the last comparison. Assignments to `this` pass no proxy. */
   #fields: Properties | undefined;
   /** The instance that the first result has read. */
   #instance: object | undefined;
 
-  add(id: string, outcome: Outcome, { keys: reads, ranges }: ReadSet): Entry {
-    const listeners = new Set<() => void>();
-    const unwatch = (onChange: () => void): void => {
-      if (listeners.delete(onChange) && listeners.size === 0) this.#invalidate(entry);
-    };
-    let readCount = ranges.length;
-    for (const keys of reads.values()) readCount += keys.size;
-    const entry: Entry = { id, outcome, readCount, reads, removals: [], listeners, unwatch };
+  add(entry: Entry, { keys: reads, ranges }: ReadSet): void {
+    this.entries.add(entry);
+    entry.removals.push(() => this.#remove(entry, reads));
     for (const range of ranges) entry.removals.push(this.#rowReaders.add(range, entry));
-    this.entries.set(id, entry);
+    entry.readCount += ranges.length;
     for (const [target, keys] of reads) {
       let byKey = this.#readers.get(target);
       if (!byKey) this.#readers.set(target, (byKey = new Map()));
       for (const key of keys) byKey.set(key, (byKey.get(key) ?? new Set<Entry>()).add(entry));
+      entry.readCount += keys.size;
     }
-    return entry;
   }
 
-  /** Remembers the fields that the first result has seen. */
+  /** Remembers the fields of a single machine that the first result has seen. */
   noteFields(instance: object): void {
     this.#fields ??= { ...instance };
     this.#instance ??= instance;
   }
 
-  runCommand<Result>(machine: RegisteredMachine, command: (writes?: WriteSet) => Result): Result {
-    const { instance, key } = machine;
-    if (key !== undefined) {
-      this.#invalidateReaders(KEYS, key);
-      return command();
-    }
+  /** Runs a command of a single machine. */
+  runCommand<Result>(machine: RegisteredMachine, command: (writes: WriteSet) => Result): Result {
+    const { instance } = machine;
     const writes = new WriteSet();
     // After a reload, the results are still right, but they watch objects that no command writes any more.
     if (this.#instance && this.#instance !== instance) this.invalidateAll();
@@ -272,12 +336,21 @@ class MachineResults {
     }
   }
 
+  /** @param log The writes of a command that has neither created nor removed the entity. By default, all has changed. */
+  invalidateEntity(key: string, log?: UndoLog): void {
+    if (!this.#readers.has(key)) return;
+    if (!log) return this.#invalidateReaders(key, ALL_KEYS);
+    const { fields, hasChangedObjects } = log.describeWrites();
+    for (const field of fields) this.#invalidateReaders(key, field);
+    if (hasChangedObjects) this.#invalidateReaders(key, OBJECTS);
+  }
+
   invalidateAll(): void {
-    for (const entry of this.entries.values()) this.#invalidate(entry);
+    for (const entry of this.entries) entry.invalidate();
   }
 
   invalidateRow(key: RowKey): void {
-    for (const entry of new Set(this.#rowReaders.find(key))) this.#invalidate(entry);
+    for (const entry of new Set(this.#rowReaders.find(key))) entry.invalidate();
   }
 
   #compareFields(instance: object): void {
@@ -288,20 +361,20 @@ class MachineResults {
     for (const name in before) if (!(name in now)) this.#invalidateReaders(instance, name);
   }
 
-  #invalidateReaders(target: object, key: unknown): void {
+  #invalidateReaders(target: Target, key: unknown): void {
     const byKey = this.#readers.get(target);
     if (!byKey) return;
     for (const readers of key === ALL_KEYS ? byKey.values() : [byKey.get(key), byKey.get(ALL_KEYS)])
-      if (readers) for (const entry of readers) this.#invalidate(entry);
+      if (readers) for (const entry of readers) entry.invalidate();
   }
 
-  #invalidate(entry: Entry): void {
-    this.entries.delete(entry.id);
+  #remove(entry: Entry, reads: ReadSet['keys']): void {
+    this.entries.delete(entry);
     if (this.entries.size === 0) {
       this.#fields = undefined;
       this.#instance = undefined;
     }
-    for (const [target, keys] of entry.reads) {
+    for (const [target, keys] of reads) {
       const byKey = this.#readers.get(target)!;
       for (const key of keys) {
         const readers = byKey.get(key)!;
@@ -309,16 +382,14 @@ class MachineResults {
       }
       if (byKey.size === 0) this.#readers.delete(target);
     }
-    entry.reads.clear();
-    for (const remove of entry.removals.splice(0)) remove();
-    for (const onChange of entry.listeners) onChange();
-    entry.listeners.clear();
   }
 }
 
 /** The results of the live queries of one replica. */
 export class LiveResults {
-  readonly #machines = new Map<MachineId, MachineResults>();
+  readonly #machines = new Map<MachineId, MachineReaders>();
+  /** The valid results, by their calls. */
+  readonly #results = new Map<string, { readonly entry: Entry; readonly result: WatchedResult }>();
 
   /** Returns the result of an equal call if it is still valid, and calls `run` otherwise. */
   watch(
@@ -327,37 +398,68 @@ export class LiveResults {
     onChange: () => void,
     run: (reads: ReadSet) => Outcome,
   ): WatchedResult {
-    let results = this.#machines.get(machine.id);
-    if (!results) this.#machines.set(machine.id, (results = new MachineResults()));
-    const id = `${call.operation}:${call.args.join()}`;
-    const getOwnId = (): string => id + JSON.stringify(call.caller.principal);
-    let entry = results.entries.get(id) ?? results.entries.get(getOwnId());
-    if (!entry) {
-      const reads = (runningReads = new ReadSet());
-      try {
-        const outcome = run(reads);
-        entry = results.add(call.caller.wasRead ? getOwnId() : id, outcome, reads);
-      } finally {
-        runningReads = undefined;
-      }
-      if (machine.key === undefined) results.noteFields(machine.instance);
+    const sharedId = `${machine.id}:${call.operation}:${call.args.join()}`;
+    const getOwnId = (): string => sharedId + JSON.stringify(call.caller.principal);
+    let known = this.#results.get(sharedId) ?? this.#results.get(getOwnId());
+    if (!known) {
+      const own = new ReadSet();
+      const reads: Reads = new Map([[machine.id, own]]);
+      const outcome = collectReads(reads, () => run(own));
+      const id = call.caller.wasRead ? getOwnId() : sharedId;
+      const entry = this.#add(reads);
+      known = { entry, result: { outcome, readCount: entry.readCount, unwatch: entry.unwatch } };
+      this.#results.set(id, known);
+      entry.removals.push(() => this.#results.delete(id));
+      if (machine.key === undefined) this.#getReaders(machine.id).noteFields(machine.instance);
     }
-    entry.listeners.add(onChange);
-    return entry;
+    known.entry.listeners.add(onChange);
+    return known.result;
+  }
+
+  /**
+   * Calls `checkAndWatch`, which checks the access of one caller, and then calls {@link watch} with its argument. The
+   * result also ends when anything changes that the check has read.
+   */
+  watchChecked(onChange: () => void, checkAndWatch: (listener: () => void) => WatchedResult): WatchedResult {
+    const reads: Reads = new Map();
+    const listener = (): void => {
+      unwatch();
+      onChange();
+    };
+    const result = collectReads(reads, () => checkAndWatch(listener));
+    const check = reads.size > 0 ? this.#add(reads) : undefined;
+    check?.listeners.add(listener);
+    const unwatch = (): void => {
+      result.unwatch(listener);
+      check?.unwatch(listener);
+    };
+    return { outcome: result.outcome, readCount: result.readCount + (check?.readCount ?? 0), unwatch };
+  }
+
+  /** Makes a running live query run again when an entity is created or removed. */
+  dependOnEntity(machine: MachineId, key: string): void {
+    findReads(machine)?.read(key, EXISTENCE);
+  }
+
+  /** If a live query is running, returns an entity whose fields report their reads to it. */
+  observeEntity(machine: RegisteredMachine): RegisteredMachine {
+    if (machine.key === undefined) return machine;
+    return findReads(machine.id)?.observeEntity(machine, machine.key) ?? machine;
   }
 
   /** Returns the rows of a machine such that a write invalidates the results that have read its key. */
   watchRows(machine: MachineId, rows: MachineRows): WatchedRows {
+    const dependOn = (key: RowKey): void => findReads(machine)?.readRows({ from: key, to: `${key}\0` });
     return {
-      dependOn: dependOnRow,
+      dependOn,
       find: (key) => {
-        dependOnRow(key);
+        dependOn(key);
         return rows.find(key);
       },
       scan: (range, limit) => {
         const found = rows.scan(range, limit);
         // A full page does not depend on the rows that follow it.
-        runningReads?.readRows(found.stoppedAt ? getRangeThrough(range, found.stoppedAt.key) : range);
+        findReads(machine)?.readRows(found.stoppedAt ? getRangeThrough(range, found.stoppedAt.key) : range);
         return found;
       },
       replace: (key, before, after) => {
@@ -367,16 +469,27 @@ export class LiveResults {
     };
   }
 
-  /** Returns `undefined` if the machine has no valid result, so that its commands need no tracking. */
+  /** Returns `undefined` if no valid result has read the machine, so that its commands need no tracking. */
   find(
     machine: MachineId,
-  ): Pick<MachineResults, 'invalidateAll' | 'invalidateRow' | 'runCommand'> | undefined {
-    const results = this.#machines.size > 0 ? this.#machines.get(machine) : undefined;
-    return results?.entries.size ? results : undefined;
+  ): Pick<MachineReaders, 'invalidateAll' | 'invalidateEntity' | 'invalidateRow' | 'runCommand'> | undefined {
+    const readers = this.#machines.size > 0 ? this.#machines.get(machine) : undefined;
+    return readers?.entries.size ? readers : undefined;
   }
 
   /** Must be called when state changes without a command: by a snapshot or an upgrade. */
   invalidateAll(): void {
-    for (const results of this.#machines.values()) results.invalidateAll();
+    for (const readers of this.#machines.values()) readers.invalidateAll();
+  }
+
+  #add(reads: Reads): Entry {
+    const entry = new Entry();
+    for (const [machine, own] of reads) this.#getReaders(machine).add(entry, own);
+    return entry;
+  }
+
+  #getReaders(machine: MachineId): MachineReaders {
+    if (!this.#machines.has(machine)) this.#machines.set(machine, new MachineReaders());
+    return this.#machines.get(machine)!;
   }
 }

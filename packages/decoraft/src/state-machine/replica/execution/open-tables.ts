@@ -8,9 +8,15 @@ export interface Writer {
   demand(check: () => void): void;
 }
 
+/** The rows that a command has written so far, in all its instances. */
+export interface WriteTotals {
+  rowCount: number;
+  rowBytes: number;
+}
+
 export interface TableOpener {
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine, writer?: Writer): OpenTables | undefined;
+  open(machine: RegisteredMachine, writer?: Writer, totals?: WriteTotals): OpenTables | undefined;
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { Digest } from '../../state/digest.js';
 import { attribute, type Requester } from '../timers/attribution.js';
+import type { CommandPosition } from '../common/position.js';
 import type { Claimant, Obstacles } from './obstacles.js';
 import type { Sending } from './debts.js';
 import { type Address, type Delivery, type NewMessage, weighCall } from '../common/delivery.js';
@@ -62,6 +63,8 @@ interface RequestingCommand {
   readonly group: SchedulingGroup;
   readonly machine: RegisteredMachine;
   readonly obstacles: Obstacles;
+  readonly position: Pick<CommandPosition, 'isNested'>;
+  readonly totals: Record<'messageBytes' | 'messageCount' | 'messageWeight' | 'timerWeight', number>;
   readonly newOwner: string | undefined;
   readonly trace: { noteRequest(request: object): void } | undefined;
 }
@@ -78,10 +81,8 @@ export class Requests implements TimerScheduler, Requester {
   /** The timers that the running command has scheduled, in order. */
   readonly #added: Omit<Timer, 'id'>[] = [];
   readonly #messages: NewMessage[] = [];
-  #messageBytes = 0;
-  /** The weights that the running command adds to the holdings of its user. */
+  /** The weight of {@link #added}. */
   #timerWeight = 0;
-  #messageWeight = 0;
   #cancelledWeight = 0;
   #cancelled: Set<TimerId> | undefined;
 
@@ -121,7 +122,7 @@ export class Requests implements TimerScheduler, Requester {
       return 0 as TimerId;
     }
     const { id, key } = this.#machine;
-    const claimant = getClaimant(obstacles, request);
+    const claimant = getClaimant(this.#command, request);
     const attributed = attribute(claimant, this, request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
     const principal = isReserved ? withoutQuotas(attributed) : attributed;
@@ -135,17 +136,20 @@ export class Requests implements TimerScheduler, Requester {
 
   #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
     const { quotas } = this.#group;
-    const { obstacles } = this.#command;
+    const { obstacles, totals } = this.#command;
     const hasOtherPayer = payer.id !== claimant.principal?.id;
     const claim = hasOtherPayer ? { ...claimant, principal: payer } : claimant;
     // A cancelled timer only makes room in the quota that has paid for it.
     const weight = this.#timerWeight + addedWeight - (hasOtherPayer ? 0 : this.#cancelledWeight);
     const place = this.#machine.key === undefined ? 'machineTimers' : 'entityTimers';
+    const inOtherInstances = totals.timerWeight - this.#timerWeight;
     const shortage =
-      quotas.findShortage(claim, 'timers', weight) ?? quotas.findShortage(claim, place, weight, this.#own);
+      quotas.findShortage(claim, 'timers', weight + inOtherInstances) ??
+      quotas.findShortage(claim, place, weight, this.#own);
     if (hasOtherPayer) obstacles.nextPayer = shortage ? undefined : payer.id;
     obstacles.noteShortage(shortage);
     this.#timerWeight += addedWeight;
+    totals.timerWeight += addedWeight;
   }
 
   cancel(id: TimerId): boolean {
@@ -202,11 +206,11 @@ export class Requests implements TimerScheduler, Requester {
 
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
     const { machines, messages, quotas } = this.#group;
-    const { obstacles } = this.#command;
+    const { obstacles, totals } = this.#command;
     // This error is not transient: a letter that waited for a removed machine would block its mailbox.
     machines.assertNameNotRemoved(machine);
     const receiver = obstacles.demand(() => machines.getReceiver(machine));
-    const claimant = getClaimant(obstacles, request);
+    const claimant = getClaimant(this.#command, request);
     const message = Object.assign(this.#createCall(receiver, key, request), {
       key,
       principal: attribute(claimant, this, request),
@@ -217,8 +221,8 @@ export class Requests implements TimerScheduler, Requester {
         }),
       isGuarded: request.isGuarded,
     });
-    const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
-    const weight = this.#messageWeight + weighCall(message);
+    const uncommitted = { count: totals.messageCount + 1, bytes: totals.messageBytes + message.args.length };
+    const weight = totals.messageWeight + weighCall(message);
     obstacles.noteShortage(messages.findShortage(message, uncommitted, claimant.cause, this.#address));
     obstacles.noteShortage(quotas.findShortage(claimant, 'messages', weight));
     if (claimant.principal?.quotas && obstacles.canRollBack)
@@ -227,10 +231,11 @@ export class Requests implements TimerScheduler, Requester {
         totalWeight: weight,
         addsData: receiver.addsData?.get(request.method),
       });
-    this.#messageWeight = weight;
     // After a shortage, the command only continues to be measured, so its arguments need not take memory.
     this.#messages.push(obstacles.shortage ? { ...message, args: NO_BYTES } : message);
-    this.#messageBytes = uncommitted.bytes;
+    totals.messageCount = uncommitted.count;
+    totals.messageBytes = uncommitted.bytes;
+    totals.messageWeight = weight;
   }
 
   #createCall(
@@ -272,9 +277,10 @@ export class Requests implements TimerScheduler, Requester {
 
 /** Returns the principal and the cause that count for a request. A workflow may name another principal. */
 function getClaimant(
-  { claimant }: Obstacles,
+  { obstacles: { claimant }, position: { isNested } }: RequestingCommand,
   { onBehalfOf: principal }: RequestedTimer,
-): Obstacles['claimant'] {
+): Obstacles['claimant'] & RequestingCommand['position'] {
+  if (isNested) return { ...claimant, isNested };
   return principal ? { ...claimant, principal, cause: 'message' } : claimant;
 }
 

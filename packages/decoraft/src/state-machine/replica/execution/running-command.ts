@@ -1,8 +1,9 @@
 import { ANONYMOUS, copyPrincipal, DecoraftError, NO_BYTES, rethrowFault } from '../../../base/index.js';
 import type { MachineId, Operation, OperationId } from '../../../protocol/index.js';
 import { type CommandContext, type Running, setRunning } from '../../api/machine.js';
+import { runAsCaller } from '../../api/query-context.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
-import { SeededSources } from '../../realm/sources.js';
+import { type EntityCaller, SeededSources } from '../../realm/sources.js';
 import { Digest } from '../../state/digest.js';
 import type { ApplyEffects } from '../common/entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
@@ -75,6 +76,12 @@ export interface CommandGroup extends SchedulingGroup {
   readonly effects: ApplyEffects;
 }
 
+/** Serves the nested calls of a method. */
+export interface MethodRunner extends EntityCaller {
+  /** Calls `method`. Throws if one of its nested calls has failed. */
+  runMethod<Result>(method: () => Result): Result;
+}
+
 /** Receives the output of a command as the user's code has passed it, for the checks of development. */
 export interface Trace {
   /** Called for each attempt. The output of earlier attempts is discarded. */
@@ -83,17 +90,30 @@ export interface Trace {
   noteRequest(request: object): void;
 }
 
-type Attempt = Pick<
+/** The amounts that limits and quotas count, for all instances of one attempt together. */
+export class CommandTotals {
+  rowCount = 0;
+  rowBytes = 0;
+  messageCount = 0;
+  messageBytes = 0;
+  messageWeight = 0;
+  timerWeight = 0;
+  /** Only counts the entities whose charges are exact: see `MeteredCommand`. */
+  storedBytes = 0;
+  entities = 0;
+}
+
+type Parts = Pick<
   RunningCommand,
-  'group' | 'invocation' | 'machine' | 'obstacles' | 'position' | 'tables' | 'trace'
+  'group' | 'invocation' | 'machine' | 'obstacles' | 'outermost' | 'position' | 'tables' | 'totals' | 'trace'
 >;
 
 /**
- * One attempt to run a command, with all its output apart from the fields. None of that output has an effect until
- * its `Transaction` commits.
+ * The output of one attempt for one instance, apart from the fields. None of that output has an effect until its
+ * `Transaction` commits.
  */
 export class RunningCommand implements Running {
-  /** The command whose method is running. */
+  /** The outermost command whose method is running. */
   static current: RunningCommand | undefined;
 
   readonly group: CommandGroup;
@@ -103,8 +123,13 @@ export class RunningCommand implements Running {
   /** The single machine, the entity, or a copy of either. */
   readonly machine: RegisteredMachine;
   readonly tables: OpenTables | undefined;
+  readonly totals: CommandTotals;
   readonly trace: Trace | undefined;
+  /** Set for a nested command. The outermost one has the events and the random numbers of all. */
+  readonly outermost: RunningCommand | undefined;
 
+  /** The commands of the other entities that this one has changed, directly or not. */
+  readonly nested: RunningCommand[] = [];
   result: Uint8Array = NO_BYTES;
   /** `undefined` until the command uses timers or messages. */
   requests: Requests | undefined;
@@ -118,14 +143,16 @@ export class RunningCommand implements Running {
   #eventDigest: Digest | undefined;
   #context: CommandContext | undefined;
 
-  constructor(attempt: Attempt) {
-    this.group = attempt.group;
-    this.position = attempt.position;
-    this.obstacles = attempt.obstacles;
-    this.invocation = attempt.invocation;
-    this.machine = attempt.machine;
-    this.tables = attempt.tables;
-    this.trace = attempt.trace;
+  constructor(parts: Parts) {
+    this.group = parts.group;
+    this.position = parts.position;
+    this.obstacles = parts.obstacles;
+    this.invocation = parts.invocation;
+    this.machine = parts.machine;
+    this.tables = parts.tables;
+    this.totals = parts.totals;
+    this.trace = parts.trace;
+    this.outermost = parts.outermost;
   }
 
   get timers(): Requests {
@@ -134,21 +161,23 @@ export class RunningCommand implements Running {
 
   /** Created on first use: most commands never read it. */
   get context(): CommandContext {
-    return (this.#context ??= this.#createContext());
+    return (this.#context ??= this.outermost?.context ?? this.#createContext());
   }
 
   /** Calls the method, with the context, the tables and the random numbers of this command. Throws what it throws. */
-  run(): void {
+  run(entities: MethodRunner | undefined): void {
     const { machine, position, tables } = this;
     const { args, method } = this.invocation;
     const { instance } = machine;
-    const sources = new SeededSources(position, () => position.time);
-    const call = (): Uint8Array => runInRealm(findRealm(instance), sources, () => method.run(machine, args));
+    const sources = new SeededSources(position, () => position.time, entities);
+    const invoke = (): Uint8Array => method.run(machine, args);
+    const call = (): Uint8Array =>
+      runInRealm(findRealm(instance), sources, entities ? () => entities.runMethod(invoke) : invoke);
     this.trace?.begin(this);
     RunningCommand.current = this;
     setRunning(instance, this);
     try {
-      this.result = tables ? tables.run(instance, call) : call();
+      this.result = runAsCaller(undefined, tables ? () => tables.run(instance, call) : call);
     } finally {
       RunningCommand.current = undefined;
       setRunning(instance, undefined);

@@ -131,7 +131,7 @@ export class UserCalls {
   #step = 0;
   /** The machines that the running call has entered; `undefined` outside of a call. */
   #entered: MachineId[] | undefined;
-  #nextStep: (() => void) | undefined;
+  readonly #nextSteps: (() => void)[] = [];
 
   readonly #code: CodeReloader;
 
@@ -156,9 +156,7 @@ export class UserCalls {
       try {
         const result = work();
         this.#step += 1;
-        const next = this.#nextStep;
-        this.#nextStep = undefined;
-        if (next) yield* this.step(next);
+        if (this.#nextSteps.length > 0) for (const next of this.#nextSteps.splice(0)) yield* this.step(next);
         return result;
       } catch (thrown) {
         if (thrown !== SUSPENDED) {
@@ -173,9 +171,9 @@ export class UserCalls {
     }
   }
 
-  /** Makes `work` the step that directly follows the current one: for a further call, after one that has succeeded. */
+  /** Adds a step after the current one and its earlier additions: for a further call, after one that has succeeded. */
   addStep(work: () => void): void {
-    this.#nextStep = work;
+    this.#nextSteps.push(work);
   }
 
   /**

@@ -1,13 +1,14 @@
 /**
  * # Indexes over entities
  *
- * The record of an entity contains its entry for each index, under an ID that changes with the code of the index.
+ * The record of an entity contains its entries for each index, under an ID that changes with the code of the index.
  * The rows of an index only mirror those entries. An index is ready when as many records have an entry for it as
  * there are entities. So a build has no state of its own, and a split, a restore or another release in its midst
  * needs no special case. The sweep that migrates entities also adds and removes their entries.
  *
  * - `read-entry.ts` runs an index method. `index-rows.ts` sorts the entries, and reads pages.
- * - `machine-indexes.ts` connects both to the entities. `access.ts` decides which users may list a range.
+ * - `index-id.ts` names an index. `state/index-keys.ts` has the rules that the indexes of tables share.
+ * - `machine-indexes.ts` connects them to the entities, and checks unique keys. `access.ts` decides which users may list a range.
  * - `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
  */
 import { DecoraftError, type Principal } from '../../../base/index.js';
@@ -17,8 +18,8 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
-import { findRealm, runInRealm } from '../../realm/realm.js';
-import { createFixedSources } from '../../realm/sources.js';
+import { findIndexTag } from '../../api/decorators.js';
+import type { RuleRunner } from '../registry/seams.js';
 
 const MAX_NAMED_KEYS = 20;
 
@@ -46,25 +47,20 @@ export class EntityIndexes {
     return indexes;
   }
 
-  /**
-   * Throws if the query of an index is refused now. Otherwise returns the function that reads its page. That
-   * function does not depend on the caller, so all callers with equal arguments share a live result.
-   */
-  open(
-    { machine, name, where }: BoundOperation,
-    args: readonly unknown[],
-    caller?: Principal,
-  ): () => unknown {
-    const range = args[0] as IndexRange;
-    const rule = { machine, method: `the access rule of ${where}`, principal: caller };
-    // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
-    for (const each of caller ? new Set([machine, this.#core.machines.find(machine.id)!.newest]) : [])
-      this.#core.calls.runLocal(rule, () =>
-        runInRealm(findRealm(each.instance), createFixedSources(this.#core.time), () =>
-          assertMayList(each, name, range, caller!),
-        ),
-      );
-    return this.machines.get(machine.id)!.open(name, range, where);
+  /** Returns `IndexOptions.access`. */
+  getAccess({ machine, name }: BoundOperation): unknown {
+    return findIndexTag(machine.instance, name)?.access;
+  }
+
+  /** Must be a part of a call. @throws DecoraftError `PermissionDenied` */
+  checkAccess(
+    machine: RegisteredMachine,
+    index: string,
+    range: IndexRange,
+    caller: Principal,
+    rules: RuleRunner,
+  ): void {
+    rules.runRule(machine, () => assertMayList(machine, index, range, caller));
   }
 
   getStatus(maxFailed: number): readonly IndexStatus[] {
@@ -76,16 +72,29 @@ export class EntityIndexes {
     }
   }
 
-  /** Returns a line for operators about each index that is being built, or lacks entities. */
+  /** Returns a line for operators about each index that is being built, lacks entities, or is not unique. */
   describeProblems(): readonly string[] {
-    return this.getStatus(MAX_NAMED_KEYS + 1).flatMap(({ failed, index, machine, pending }) => {
-      if (pending > 0) return `the index ${machine}.${index} is being built: ${pending} entities are left`;
-      if (failed.length === 0) return [];
-      const list = failed
-        .map((key) => JSON.stringify(key))
-        .fill('and more', MAX_NAMED_KEYS)
-        .join(', ');
-      return `the index ${machine}.${index} lacks ${list}; the log has their errors, and the next release tries again`;
+    return this.getStatus(MAX_NAMED_KEYS + 1).flatMap(({ duplicates, failed, index, machine, pending }) => {
+      const subject = `the index ${machine}.${index}`;
+      if (pending > 0) return `${subject} is being built: ${pending} entities are left`;
+      const lines: string[] = [];
+      if (failed.length > 0)
+        lines.push(
+          `${subject} lacks ${formatKeys(failed)}; the log has their errors, and the next release tries again`,
+        );
+      const groups = duplicates.map((holders) => `(${formatKeys(holders)})`).fill('and more', MAX_NAMED_KEYS);
+      if (groups.length > 0)
+        lines.push(
+          `${subject} is unique, but older entities share keys: ${groups.join(', ')}; change or destroy all but one of each`,
+        );
+      return lines;
     });
   }
+}
+
+function formatKeys(keys: readonly string[]): string {
+  return keys
+    .map((key) => JSON.stringify(key))
+    .fill('and more', MAX_NAMED_KEYS)
+    .join(', ');
 }

@@ -1,4 +1,4 @@
-import { areEqualBytes, ByteReader, ByteWriter, type RowKey } from '../../../base/index.js';
+import { areEqualBytes, DecoraftError, NO_BYTES, type RowKey, type RowRange } from '../../../base/index.js';
 import {
   checkIndexRange,
   type IndexRange,
@@ -12,26 +12,32 @@ import {
   decodeText,
   encodeText,
   getRangeAfter,
+  listPrefixes,
+  type MachineRows,
   type RowDecoder,
   toPrefixRange,
   toRowRange,
 } from '../../../rows/index.js';
 import type { WatchedRows } from '../execution/live-queries.js';
 import type { Ownership } from '../registry/seams.js';
-import type { Entries, StoredEntry } from './stored-entries.js';
+import type { Entries, PendingEntries, StoredEntry } from '../common/stored-entries.js';
+import { decodeCount, encodeCount, encodeCountedPrefix } from '../../state/index-keys.js';
+import { ID_LENGTH, readTraits } from './index-id.js';
 
 // The first byte of each row's key. The ID of the index follows.
 const ENTRY = '\x20';
 const FAILURE = '\x21';
 const COUNT = '\x22';
+/** A prefix follows the ID. The value is the number of its entries. */
+const PREFIX_COUNT = '\x23';
+/** Marks a key of a unique index that several entities have had since before the index. The key follows the ID. */
+const DUPLICATE = '\x24';
 /** The key of an entry that a sweep could not compute. No encoded key equals it. */
 export const FAILED = '\xff';
 
 /** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
 const MAX_SKIPPED = 4_000;
 
-/** The length of the ID of an index. */
-export const ID_LENGTH = 10;
 /** The memory of a decoded item, without its texts and bytes. */
 const ITEM_BYTES = 480;
 
@@ -43,73 +49,150 @@ const ITEMS: RowDecoder<PartItem> = {
 
 /** The entries of the indexes of one machine, sorted. */
 export class IndexRows {
+  /** A running live query depends on the rows that it reads here. */
   readonly #rows: WatchedRows;
+  readonly #unwatched: Pick<MachineRows, 'find'>;
   readonly #ownership: Ownership;
 
-  constructor(rows: WatchedRows, ownership: Ownership) {
+  constructor(rows: WatchedRows, unwatched: Pick<MachineRows, 'find'>, ownership: Ownership) {
     this.#rows = rows;
+    this.#unwatched = unwatched;
     this.#ownership = ownership;
   }
 
-  /** Returns the number of records with an entry for an index, including empty and failed ones. */
-  count(id: string): number {
-    const value = this.#rows.find(COUNT + id)?.value;
-    return value ? new ByteReader(value).u53() : 0;
+  /**
+   * Returns the number of records with an entry for an index, including empty and failed ones. No live query depends
+   * on it, because each new entity changes it.
+   */
+  countRecords(id: string): number {
+    return decodeCount(this.#unwatched.find(COUNT + id)?.value);
   }
 
-  /** Returns the indexes whose {@link count} is above 0. */
+  /** Returns the indexes whose {@link countRecords} is above 0. */
   listIds(): readonly string[] {
     return this.#listSuffixes(COUNT, Infinity);
   }
 
   listFailed(id: string, limit: number): readonly string[] {
-    return limit > 0 ? this.#listSuffixes(FAILURE + id, limit) : [];
+    return limit > 0 ? this.#listSuffixes(FAILURE + id, limit).map(decodeText) : [];
+  }
+
+  /** Returns the first entities that have this key. */
+  listHolders({ index, key }: Pick<StoredEntry, 'index' | 'key'>, limit: number): readonly string[] {
+    return this.#listSuffixes(ENTRY + index + key, limit).map(decodeText);
+  }
+
+  /** Returns the first holders of the first keys that a unique index has several times. */
+  listDuplicates(id: string, limit: number): readonly (readonly string[])[] {
+    const keys = limit > 0 && readTraits(id).isUnique ? this.#listSuffixes(DUPLICATE + id, limit) : [];
+    return keys.map((key) => this.listHolders({ index: id, key }, limit));
   }
 
   update(entity: string, before: Entries, after: Entries): void {
-    for (const old of before) {
-      const now = findEntry(after, old.index);
-      if (!now) this.#addCount(old.index, -1);
-      if (old.key !== '' && old.key !== now?.key)
-        this.#rows.replace(toRow(old, entity), old.value, undefined);
+    for (const id of listIds(before)) if (!findEntry(after, id)) this.#addCount(COUNT + id, -1);
+    for (const id of listIds(after)) if (!findEntry(before, id)) this.#addCount(COUNT + id, 1);
+    const oldEntries = mapByRow(before, entity);
+    const newEntries = mapByRow(after, entity);
+    const counts = new Map<RowKey, number>();
+    for (const [row, old] of oldEntries) {
+      if (newEntries.has(row)) continue;
+      this.#rows.replace(row, old.value, undefined);
+      this.#noteMove(old, -1, counts);
     }
-    for (const now of after) {
-      const old = findEntry(before, now.index);
-      if (!old) this.#addCount(now.index, 1);
-      if (now.key === '') continue;
-      const oldValue = now.key === old?.key ? old.value : undefined;
-      if (!areEqualBytes(now.value, oldValue)) this.#rows.replace(toRow(now, entity), oldValue, now.value);
+    for (const [row, now] of newEntries) {
+      const old = oldEntries.get(row);
+      if (!areEqualBytes(now.value, old?.value)) this.#rows.replace(row, old?.value, now.value);
+      if (!old) this.#noteMove(now, 1, counts);
     }
+    for (const [row, change] of counts) if (change !== 0) this.#addCount(row, change);
   }
 
-  /** @throws DecoraftError `InvalidArgument` for an invalid range. */
-  readPage(id: string, range: IndexRange, place: string): PartPage {
+  /** Follows the addition or removal of an entry. Collects the changes of its counts, which often cancel out. */
+  #noteMove(entry: StoredEntry, change: 1 | -1, counts: Map<RowKey, number>): void {
+    const { index, key } = entry;
+    const { countPrefix, isUnique } = readTraits(index);
+    if (key === FAILED) return;
+    for (const prefix of countPrefix === undefined ? [] : listPrefixes(key, countPrefix)) {
+      const row = PREFIX_COUNT + index + prefix;
+      counts.set(row, (counts.get(row) ?? 0) + change);
+    }
+    if (!isUnique) return;
+    const mark = DUPLICATE + index + key;
+    const isMarked = this.#rows.find(mark) !== undefined;
+    if (isMarked === change > 0) return;
+    const isDuplicate = this.listHolders(entry, 2).length > 1;
+    if (isDuplicate !== isMarked)
+      this.#rows.replace(mark, isMarked ? NO_BYTES : undefined, isDuplicate ? NO_BYTES : undefined);
+  }
+
+  /**
+   * Returns the page of the stored entries. With pending entries, a second page has those, for `mergePages`.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid range.
+   */
+  readPages(
+    id: string,
+    range: IndexRange,
+    place: string,
+    pending: readonly PendingEntries[],
+  ): readonly PartPage[] {
     checkIndexRange(range, place);
-    const { children } = this.#ownership;
-    return {
+    const selected = toRowRange(
+      { base: ENTRY + id, kind: 'index', place },
+      range,
+      parseCursors(id, range, place),
+    );
+    const stored: PartPage = {
       id,
-      ...this.#readItems(id, range, place),
+      ...this.#readItems(selected, range.limit, pending),
       isIncomplete: this.listFailed(id, 1).length > 0,
-      children,
+      children: this.#ownership.children,
+      ...(range.count && { count: this.count(id, range, place, pending) }),
     };
+    if (pending.length === 0) return [stored];
+    const items = pending
+      .flatMap(({ after, entity }) => [...mapByRow(after, entity)])
+      .filter(([row]) => selected.from <= row && row < selected.to)
+      .map(([row, { value }]) => toItem(row, value));
+    return [stored, { ...stored, items, end: null, count: 0 }];
   }
 
-  #readItems(id: string, range: IndexRange, place: string): Pick<PartPage, 'end' | 'items'> {
-    const base = ENTRY + id;
+  /** Returns the number of entries with the prefix of a range. Throws like {@link readPages}. */
+  count(id: string, range: IndexRange, place: string, pending: readonly PendingEntries[]): number {
+    const { max, min, prefix = [], startsWith } = range;
+    if ([max, min, startsWith].some((filter) => filter !== undefined))
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${place}: only a prefix has a count; omit min, max and startsWith`,
+      );
+    const start = encodeCountedPrefix(prefix, readTraits(id).countPrefix, place);
+    const countOwn = (entries: Entries): number =>
+      entries.filter((entry) => entry.index === id && isListed(entry) && entry.key.startsWith(start)).length;
+    let count = decodeCount(this.#rows.find(PREFIX_COUNT + id + start)?.value);
+    for (const { after, stored } of pending) count += countOwn(after) - countOwn(stored);
+    return count;
+  }
+
+  #readItems(
+    selected: RowRange,
+    limit: number,
+    pending: readonly PendingEntries[],
+  ): Pick<PartPage, 'end' | 'items'> {
     const items: PartItem[] = [];
-    let rest = toRowRange({ base, kind: 'index', place }, range, parseCursors(id, range, place));
+    let rest = selected;
     let skipped = 0;
     let bytes = 0;
     while (this.#ownership.holdsAnyKey) {
-      const wanted = range.limit + 1 - items.length + skipped;
+      const wanted = limit + 1 - items.length + skipped;
       const { rows, stoppedAt } = this.#rows.scan(rest, wanted);
       for (const row of rows) {
         const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
         const [position, entity, , value] = item;
-        if (this.#ownership.holds(entity)) items.push(item);
+        const isOutdated = pending.length > 0 && pending.some((each) => each.entity === entity);
+        if (this.#ownership.holds(entity) && !isOutdated) items.push(item);
         else skipped += 1;
         bytes += position.length + value.length;
-        if (items.length > range.limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
+        if (items.length > limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
           return { items, end: position };
       }
       if (!stoppedAt) break;
@@ -118,21 +201,33 @@ export class IndexRows {
     return { items, end: null };
   }
 
-  #addCount(id: string, change: number): void {
-    const count = this.count(id);
-    this.#rows.replace(COUNT + id, encodeCount(count), encodeCount(count + change));
+  #addCount(row: RowKey, change: number): void {
+    const before = this.#unwatched.find(row)?.value;
+    this.#rows.replace(row, before, encodeCount(decodeCount(before) + change));
   }
 
-  #listSuffixes(prefix: RowKey, limit: number): readonly string[] {
+  #listSuffixes(prefix: RowKey, limit: number): readonly RowKey[] {
     const { rows } = this.#rows.scan(toPrefixRange(prefix), limit);
-    return rows.map(({ key }) => decodeText(key.slice(prefix.length)));
+    return rows.map(({ key }) => key.slice(prefix.length));
   }
 }
 
 export const findEntry = (entries: Entries, id: string): StoredEntry | undefined =>
   entries.find(({ index }) => index === id);
 
-const encodeCount = (count: number) => (count === 0 ? undefined : new ByteWriter(8).u53(count).finish());
+/** Returns the ID of each index once. The entries of one index are adjacent. */
+export const listIds = (entries: Entries): readonly string[] =>
+  entries.filter(({ index }, at) => index !== entries[at - 1]?.index).map(({ index }) => index);
+
+/** Whether pages show an entry. */
+export const isListed = ({ key }: StoredEntry): boolean => key !== '' && key !== FAILED;
+
+/** Returns the entries that have rows. */
+function mapByRow(entries: Entries, entity: string): ReadonlyMap<RowKey, StoredEntry> {
+  const byRow = new Map<RowKey, StoredEntry>();
+  for (const entry of entries) if (entry.key !== '') byRow.set(toRow(entry, entity), entry);
+  return byRow;
+}
 
 function toItem(row: RowKey, value: Uint8Array): PartItem {
   const position = row.slice(ENTRY.length + ID_LENGTH);

@@ -1,27 +1,32 @@
 import {
   type DecoraftError,
   getErrorMessageWithoutCode,
-  hash128,
   NO_BYTES,
   rethrowFault,
+  type RowKey,
 } from '../../../base/index.js';
 import {
+  COUNT_PART,
   createBuildingError,
   INDEX_PART,
   type IndexRange,
   type MachineId,
   type OperationTable,
   type PartPage,
+  UNIQUE_PART,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
-import type { Entries } from './stored-entries.js';
-import { FAILED, findEntry, ID_LENGTH, IndexRows } from './index-rows.js';
-import { readEntry } from './read-entry.js';
+import type { Obstacles } from '../execution/obstacles.js';
+import { UniqueViolation } from '../../state/index-keys.js';
+import { createIndexId, readTraits } from './index-id.js';
+import type { Entries, PendingEntries } from '../common/stored-entries.js';
+import { FAILED, findEntry, IndexRows, isListed, listIds } from './index-rows.js';
+import { runIndexMethod } from './read-entry.js';
 
 interface Index {
   readonly name: string;
-  /** A hash of its name and code. All have the same length. */
+  /** See `index-id.ts`. */
   readonly id: string;
 }
 
@@ -32,6 +37,26 @@ export interface IndexStatus {
   readonly pending: number;
   /** The first entities whose entries its build could not compute. */
   readonly failed: readonly string[];
+  /** For the first keys that a unique index has several times: the first entities with each. */
+  readonly duplicates: readonly (readonly string[])[];
+}
+
+/** An index that is built. Both methods throw `InvalidArgument` for an invalid range. */
+export interface OpenIndex {
+  /** Returns the input of `mergePages`: one page, unless a transaction has pending entries. */
+  readPages(range: IndexRange): readonly PartPage[];
+  count(range: IndexRange): number;
+}
+
+export interface UniqueChange extends PendingEntries {
+  /** The result of {@link MachineIndexes.complete}. */
+  readonly before: Entries;
+}
+
+interface ActiveIndexes {
+  readonly id: string;
+  readonly indexes: readonly Index[];
+  readonly unique: readonly Index[];
 }
 
 /** The indexes of one class of entities. */
@@ -40,18 +65,23 @@ export class MachineIndexes {
   readonly #machine: MachineId;
   readonly #rows: IndexRows;
   /** Valid for one revision of the activations. */
-  #cached = { revision: -1, id: '', indexes: [] as readonly Index[] };
+  #cached: ActiveIndexes & { readonly revision: number } = { revision: -1, id: '', indexes: [], unique: [] };
 
   constructor(core: ReplicaContext, machine: MachineId) {
     const { features, live, rows } = core;
     this.#core = core;
     this.#machine = machine;
-    this.#rows = new IndexRows(live.watchRows(machine, rows.forMachine(machine)), features.ownership);
+    const own = rows.forMachine(machine);
+    this.#rows = new IndexRows(live.watchRows(machine, own), own, features.ownership);
   }
 
   /** Equal for equal sets of indexes; empty without any. */
   get id(): string {
     return this.#active.id;
+  }
+
+  get hasUniqueIndexes(): boolean {
+    return this.#active.unique.length > 0;
   }
 
   /** Whether an index cannot respond before a sweep has visited further entities. */
@@ -67,21 +97,20 @@ export class MachineIndexes {
   }
 
   /** The class may have more: only those that the group has activated may run. */
-  get #active(): { readonly id: string; readonly indexes: readonly Index[] } {
+  get #active(): ActiveIndexes {
     const { machines } = this.#core;
     const { revision } = machines.activations;
     if (revision === this.#cached.revision) return this.#cached;
     const indexes = listIndexes(
       machines.activations.of(this.#machine) ?? machines.find(this.#machine)!.active.table,
     );
-    this.#cached = { revision, id: indexes.map(({ id }) => id).join(''), indexes };
+    const unique = indexes.filter(({ id }) => readTraits(id).isUnique);
+    this.#cached = { revision, id: indexes.map(({ id }) => id).join(''), indexes, unique };
     return this.#cached;
   }
 
   isCurrent(entries: Entries): boolean {
-    return (
-      entries.map(({ index }) => index).join('') === this.id && entries.every(({ key }) => key !== FAILED)
-    );
+    return listIds(entries).join('') === this.id && entries.every(({ key }) => key !== FAILED);
   }
 
   /**
@@ -100,9 +129,10 @@ export class MachineIndexes {
    * @throws DecoraftError `CommandRejected` if a method fails for a new entity, or for one that its index covers.
    */
   read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
-    return this.#active.indexes.map(({ id, name }) => {
+    return this.#active.indexes.flatMap((active) => {
+      const { id } = active;
       try {
-        return { index: id, ...readEntry(entity, name, this.#core) };
+        return this.#run(entity, active);
       } catch (thrown) {
         rethrowFault();
         // The state of an existing entity may be older than the index, and never have had a valid entry. The
@@ -117,11 +147,12 @@ export class MachineIndexes {
   /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */
   rebuild(before: Entries, entity: RegisteredMachine | undefined): Entries {
     const { effects, visibleIndex: index } = this.#core;
-    return this.#active.indexes.map(({ id, name }) => {
+    return this.#active.indexes.flatMap((active) => {
+      const { id } = active;
       const failed = { index: id, key: FAILED, value: NO_BYTES };
-      if (!entity) return findEntry(before, id) ?? failed;
+      if (!entity) return findEntry(before, id) ? before.filter((entry) => entry.index === id) : failed;
       try {
-        return { index: id, ...readEntry(entity, name, this.#core) };
+        return this.#run(entity, active);
       } catch (thrown) {
         rethrowFault();
         const { code } = thrown as DecoraftError;
@@ -134,18 +165,63 @@ export class MachineIndexes {
     });
   }
 
+  #run(entity: RegisteredMachine, { id, name }: Index): Entries {
+    return runIndexMethod(entity, name, this.#core).map(({ key, value }) => ({ index: id, key, value }));
+  }
+
+  /**
+   * Checks the keys that a transaction adds to unique indexes. An entity may keep a duplicate from before the index.
+   *
+   * @param changes All entities of this class that the transaction changes.
+   * @throws DecoraftError `AlreadyExists`; `Unavailable` until the build has reached all entities.
+   */
+  assertUnique(changes: readonly UniqueChange[], obstacles: Pick<Obstacles, 'demand'>): void {
+    const { name: machine } = this.#core.machines.find(this.#machine)!.active;
+    const changed = new Set(changes.map(({ entity }) => entity));
+    for (const { id, name } of this.#active.unique) {
+      const where = `${machine}.${name}`;
+      const { added, kept } = sortKeys(changes, id);
+      if (added.length > 0) obstacles.demand(() => this.#assertBuilt(id, where));
+      const taken = new Set(kept);
+      for (const key of added) {
+        const holders = this.#rows.listHolders({ index: id, key }, changed.size + 1);
+        if (taken.has(key) || holders.some((holder) => !changed.has(holder)))
+          throw new UniqueViolation(where, name);
+        taken.add(key);
+      }
+    }
+  }
+
   /** Must be called when the entries in a record change. */
   update(key: string, before: Entries, after: Entries): void {
     this.#rows.update(key, before, after);
   }
 
-  /** Returns the function that reads a page. @throws DecoraftError `Unavailable` until the index is built. */
-  open(name: string, range: IndexRange, where: string): () => PartPage {
+  /**
+   * @param pending The changes of a running transaction that the results must include.
+   * @throws DecoraftError `Unavailable` until the index is built.
+   */
+  open(name: string, where: string, pending: readonly PendingEntries[] = []): OpenIndex {
     const id = this.#active.indexes.find((each) => each.name === name)?.id;
     if (!id)
       throw createBuildingError(`the index ${where} is built when the group has upgraded to its release`);
+    this.#assertBuilt(id, where);
+    const assertCountable = (): void => {
+      if (this.#core.features.ownership.isPurging)
+        throw createBuildingError(`the counts of ${where} still include the entities that a split has moved`);
+    };
+    return {
+      readPages: (range) => {
+        if (range.count) assertCountable();
+        return this.#rows.readPages(id, range, where, pending);
+      },
+      count: (range) => this.#rows.count(id, range, where, pending),
+    };
+  }
+
+  #assertBuilt(id: string, where: string): void {
     const pending = this.#countPending(id);
-    if (pending === 0) return () => this.#rows.readPage(id, range, where);
+    if (pending === 0) return;
     const percent = Math.floor(100 * (1 - pending / this.#entityCount));
     throw createBuildingError(`the index ${where} is being built (${percent} %)`);
   }
@@ -157,6 +233,7 @@ export class MachineIndexes {
       index: name,
       pending: this.#countPending(id),
       failed: this.#rows.listFailed(id, maxFailed),
+      duplicates: this.#rows.listDuplicates(id, maxFailed),
     }));
   }
 
@@ -165,15 +242,34 @@ export class MachineIndexes {
   }
 
   #countPending(id: string): number {
-    return this.#entityCount - this.#rows.count(id);
+    return this.#entityCount - this.#rows.countRecords(id);
   }
 }
 
+/** Divides the keys that entities have in one index after their change by whether they had them before. */
+function sortKeys(changes: readonly UniqueChange[], id: string): Record<'added' | 'kept', readonly RowKey[]> {
+  const listKeys = (entries: Entries) =>
+    entries.filter((each) => each.index === id && isListed(each)).map(({ key }) => key);
+  const added: RowKey[] = [];
+  const kept: RowKey[] = [];
+  for (const { after, before } of changes) {
+    const old = new Set(listKeys(before));
+    for (const key of listKeys(after)) (old.has(key) ? kept : added).push(key);
+  }
+  return { added, kept };
+}
+
 function listIndexes({ code }: Pick<OperationTable, 'code'>): readonly Index[] {
-  return Object.entries(code?.fingerprint ?? {})
+  const fingerprint = code?.fingerprint ?? {};
+  return Object.entries(fingerprint)
     .filter(([part]) => part.startsWith(INDEX_PART))
-    .map(([part, hash]) => ({
-      name: part.slice(INDEX_PART.length),
-      id: hash128(new TextEncoder().encode(`${part} ${hash}`)).slice(0, ID_LENGTH),
-    }));
+    .map(([part, hash]) => {
+      const name = part.slice(INDEX_PART.length);
+      const count = fingerprint[COUNT_PART + name];
+      const traits = {
+        isUnique: UNIQUE_PART + name in fingerprint,
+        countPrefix: count === undefined ? undefined : Number(count),
+      };
+      return { name, id: createIndexId(`${part} ${hash}`, traits) };
+    });
 }

@@ -4,19 +4,29 @@ import type { ReplicaContext } from '../registry/replica-context.js';
 import { getMachineMember } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { copyGraph, getKind, isReference } from '../../state/object-graph.js';
+import { encodeKeys } from '../../state/index-keys.js';
 import { UndoLog } from '../../state/undo-log.js';
-import type { StoredEntry } from './stored-entries.js';
+import type { StoredEntry } from '../common/stored-entries.js';
 import { reportBug } from '../../state/bugs.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
 type Entry = Omit<StoredEntry, 'index'>;
-type IndexMethod = () => { readonly key: unknown; readonly value: unknown } | undefined;
+type IndexMethod = () =>
+  | { readonly key?: unknown; readonly keys?: unknown; readonly value: unknown }
+  | undefined;
 
-/** Runs an index method. @throws DecoraftError `CommandRejected` */
-export function readEntry(entity: RegisteredMachine, name: string, core: ReplicaContext): Entry {
+/** Keeps an entity in the count of an index that leaves it out. */
+const LEFT_OUT: readonly Entry[] = [{ key: '', value: NO_BYTES }];
+
+/** Runs an index method, and returns at least one entry. @throws DecoraftError `CommandRejected` */
+export function runIndexMethod(
+  entity: RegisteredMachine,
+  name: string,
+  core: ReplicaContext,
+): readonly Entry[] {
   const where = `the index ${entity.name}.${name}`;
   const method = getMachineMember(entity, name) as IndexMethod;
-  const read = (): Entry => forbidContext(where, () => encodeEntry(method.call(entity.instance), core));
+  const read = () => forbidContext(where, () => encodeEntries(method.call(entity.instance), core));
   const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
@@ -32,16 +42,23 @@ export function readEntry(entity: RegisteredMachine, name: string, core: Replica
   }
 }
 
-function encodeEntry(entry: ReturnType<IndexMethod>, { codec, semantics }: ReplicaContext): Entry {
-  const { maxValueBytes } = semantics.indexes;
-  if (entry === undefined) return { key: '', value: NO_BYTES };
-  const key = encodeKey(entry.key, 'its key is invalid', 'index');
-  const value = codec.encode(withoutProxies(entry.value));
+function encodeEntries(
+  entry: ReturnType<IndexMethod>,
+  { codec, semantics }: ReplicaContext,
+): readonly Entry[] {
+  const { maxKeys, maxValueBytes } = semantics.indexes;
+  if (entry === undefined) return LEFT_OUT;
+  const place = 'its key is invalid';
+  const hasSeveral = entry.key === undefined && entry.keys !== undefined;
+  const keys = hasSeveral ? encodeKeys(entry.keys, place, maxKeys) : [encodeKey(entry.key, place, 'index')];
+  const encoded = codec.encode(withoutProxies(entry.value));
+  if (encoded.length > maxValueBytes)
+    throw new RangeError(
+      `its value takes ${encoded.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
+    );
   // A copy, because the codec's buffer is much larger.
-  if (value.length <= maxValueBytes) return { key, value: new Uint8Array(value) };
-  throw new RangeError(
-    `its value takes ${value.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
-  );
+  const value = new Uint8Array(encoded);
+  return keys.length > 0 ? keys.map((key) => ({ key, value })) : LEFT_OUT;
 }
 
 /** The codec cannot read the proxy of a Map or Set. Most values are flat objects, which need no copy. */

@@ -15,7 +15,7 @@ import { FIRST_SEMANTICS, getSemantics, type Semantics } from '../../semantics/v
 
 /** The operations of a machine as activated by the group, ready to validate calls. */
 export interface ActivatedOperations
-  extends CallTable, Pick<OperationTable, 'arguments' | 'code' | 'fields' | 'names' | 'state'> {
+  extends CallTable, Pick<OperationTable, 'arguments' | 'code' | 'fields' | 'machine' | 'names' | 'state'> {
   readonly activated: MachineDefinition;
   /** See {@link hashBehaviour}. */
   readonly behaviour: number;

@@ -13,9 +13,15 @@ export interface StateInspector {
   /** `undefined` for a single machine. */
   readonly entities: InstanceKeys | undefined;
   /** Returns the fields themselves, which must not be changed; `undefined` for an unknown entity. */
-  readonly readFields: (key: string | undefined) => Readonly<Record<string, unknown>> | undefined;
-  /** Returns the other fields, by name. */
-  readonly readTables: (key: string | undefined) => ReadonlyMap<string, InspectedTable>;
+  readonly readFields: (
+    key: string | undefined,
+    awake?: RegisteredMachine,
+  ) => Readonly<Record<string, unknown>> | undefined;
+  /** Returns the other fields, by name. With `awake`, both functions use that instance, and so are safe within a call. */
+  readonly readTables: (
+    key: string | undefined,
+    awake?: RegisteredMachine,
+  ) => ReadonlyMap<string, InspectedTable>;
 }
 
 export function createInspector(
@@ -27,13 +33,14 @@ export function createInspector(
     name: machine.name,
     className: machine.table.machine,
     entities: instances.keys,
-    readTables(key) {
-      const open = tables.open(instances.read(key));
+    readTables(key, awake) {
+      const open = tables.open(awake ?? instances.read(key));
       return new Map(machine.tables.map((name) => [name, open!.get(name)]));
     },
-    readFields(key) {
-      if (instances.keys?.exists(key) === false) return undefined;
-      const { instance } = instances.read(key);
+    readFields(key, awake) {
+      const exists = awake ? instances.keys?.visit(key!).exists : instances.keys?.exists(key);
+      if (exists === false) return undefined;
+      const { instance } = awake ?? instances.read(key);
       const fields = Object.entries(instance).filter(
         ([name, value]) => isState(machine, name) && !isEvent(value),
       );

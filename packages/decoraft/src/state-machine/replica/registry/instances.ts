@@ -1,3 +1,4 @@
+import type { UndoLog } from '../../state/undo-log.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { Invocation, RunningCommand } from '../execution/running-command.js';
 import type { PausableWork } from '../common/pausable.js';
@@ -6,17 +7,39 @@ import type { MachineView } from '../execution/machine-views.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { TimerStore } from '../timers/timers.js';
+import type { PendingEntries } from '../common/stored-entries.js';
 import type { Usage } from '../common/shortage.js';
 
-/** The instance that a `Transaction` changes, with the steps that its store adds to each phase. */
+/** An instance that a `Transaction` changes, with the steps that its store adds to each phase. */
 export interface Participant {
   readonly machine: RegisteredMachine;
-  /** Follows each run of the method, also on a copy, while the fields can still be undone. May throw. */
+  /** Whether {@link rollBack} can restore the fields from their encoded state, even after {@link prepare}. */
+  readonly isRebuildable?: boolean;
+  /** Follows each run of a method, also on a copy, while the fields can still be undone. May throw. */
   inspect?(command: RunningCommand): void;
-  /** Checks the final fields. If this throws, {@link rollBack} must restore them. */
+  /** Returns the index entries after the last {@link inspect}. Each entity has this method. */
+  getEntries?(): PendingEntries;
+  /** Checks the rules that concern several instances. May throw. @param changes All of the transaction. */
+  checkConstraints?(changes: readonly { readonly participant: Participant }[]): void;
+  /** Checks the final fields. It may only throw if {@link rollBack} restores them, or if it has restored them itself. */
   prepare?(command: RunningCommand): void;
-  commit?(command: RunningCommand): void;
+  /** @param log Has the changes of the fields, unless the command has run without an undo log. */
+  commit?(command: RunningCommand, log: UndoLog | undefined): void;
   rollBack?(): void;
+}
+
+/**
+ * An entity that a nested call has reached. Only {@link leave} and the commit of a participant change the cache or a
+ * row, so a time limit may end the other methods at any statement.
+ */
+export interface Visit {
+  readonly exists: boolean;
+  /** @throws DecoraftError `Internal` if the code of the class cannot wake the entity. */
+  wake(): RegisteredMachine;
+  /** Must follow {@link wake}, and precede the first command of each attempt. */
+  join(invocation: Invocation, transaction: NewTransaction): Participant;
+  /** Must be called once, after the outermost call has committed or rolled back. May evict other entities. */
+  leave(): void;
 }
 
 /** The members of a `Transaction` that exist before its instance is awake. */
@@ -27,6 +50,8 @@ export interface InstanceKeys {
   readonly count: number;
   /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
   exists(key: unknown): boolean;
+  /** Finds an instance for a nested call. The key must be valid. */
+  visit(key: string): Visit;
   /** Returns a copy of an instance, whose changes have no effect. */
   copy(key: string): RegisteredMachine;
   /** See `LIST_KEYS`. */

@@ -21,6 +21,7 @@ import {
   readContractHash,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
+import { UniqueViolation } from '../../state/index-keys.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
@@ -237,14 +238,20 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
   call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
+    const result = this.invoke(self, args);
+    if (typeof result !== 'object') return this.#codec.encode(result);
+    return readUserValue(() => this.#codec.encode(result));
+  }
+
+  /** Like {@link call}, but returns the result itself, which may be a part of the state. */
+  invoke(self: RegisteredMachine, args: readonly unknown[]): unknown {
     if (args.length > MAX_ARGUMENTS) {
       const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
       throw new DecoraftError('InvalidArgument', message);
     }
     const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
     if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
-    if (typeof result !== 'object') return this.#codec.encode(result);
-    return readUserValue(() => this.#codec.encode(result));
+    return result;
   }
 
   readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);
@@ -272,14 +279,14 @@ type Method = (...args: readonly unknown[]) => unknown;
 /**
  * Calls a user's method. Errors that it throws keep their message, code and data.
  *
- * @throws DecoraftError `CommandRejected`
+ * @throws DecoraftError `CommandRejected`; `AlreadyExists` if it has violated a unique index of a table.
  */
 function callMethod(self: RegisteredMachine, name: string, args: readonly unknown[], where: string): unknown {
   try {
     const method = getMachineMember(self, name) as Method;
     return forbidContext(where, () => method.apply(self.instance, args as unknown[]));
   } catch (thrown) {
-    if (thrown === ABORTED) throw thrown;
+    if (thrown === ABORTED || thrown instanceof UniqueViolation) throw thrown;
     throw toRejection(thrown, where);
   }
 }

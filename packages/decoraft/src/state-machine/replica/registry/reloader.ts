@@ -1,7 +1,9 @@
 import { rethrowFault } from '../../../base/index.js';
-import type { MachineId } from '../../../protocol/index.js';
+import { listLinks, type MachineId } from '../../../protocol/index.js';
 import { type CodeReloader, isOwnMachine, type UserCall } from '../execution/user-calls.js';
 import type { MachineRegistry } from './machine-registry.js';
+
+type Limit = (call: UserCall, work: () => void) => void;
 
 /** Decides when the machines of one replica move to freshly evaluated code: directly before their next call. */
 export class Reloader implements CodeReloader {
@@ -28,7 +30,15 @@ export class Reloader implements CodeReloader {
       if (!isOwnMachine({ machine })) this.discard(machine.id);
   }
 
-  maybeReload(id: MachineId, limit?: (call: UserCall, work: () => void) => void): void {
+  maybeReload(id: MachineId, limit?: Limit): void {
+    const { machines } = this.#core;
+    const table = machines.find(id)?.active.table;
+    if (!limit || !table || listLinks(table).length === 0) return this.#maybeReloadOne(id, limit);
+    // A reload within a nested call would count against the time limit of its caller.
+    for (const machine of machines.registered()) this.#maybeReloadOne(machine.id, limit);
+  }
+
+  #maybeReloadOne(id: MachineId, limit: Limit | undefined): void {
     const { machines } = this.#core;
     const machine = machines.find(id);
     if (!machine?.needsReload || this.#stuck.has(machine.active.instance)) return;

@@ -13,6 +13,7 @@ import type {
   SessionId,
   SubscribeProposal,
 } from '../../../protocol/index.js';
+import type { StateMachine } from '../../api/machine.js';
 import type { RunningCommand, Trace } from '../execution/running-command.js';
 import type { Backlog, Message } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
@@ -124,6 +125,8 @@ export interface Ownership {
   /** The groups that have received those keys. */
   readonly children: readonly ChildGroup[];
   readonly holdsAnyKey: boolean;
+  /** Whether entities that have moved to another group are still stored here. */
+  readonly isPurging: boolean;
   holds(key: string): boolean;
   /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
   assertHolds(key: string): void;
@@ -163,6 +166,7 @@ const OWNS_EVERYTHING: Ownership = {
   hasHandedOver: false,
   children: [],
   holdsAnyKey: true,
+  isPurging: false,
   holds: () => true,
   assertHolds() {},
   assertReady() {},
@@ -175,17 +179,24 @@ const OWNS_EVERYTHING: Ownership = {
   mayActivate: () => true,
 };
 
+/** Runs access rules as a part of one call. */
+export interface RuleRunner {
+  /** Calls `decide` with the realm and the tables of an instance, and lets it read other entities. */
+  runRule<Result>(machine: RegisteredMachine, decide: (instance: StateMachine) => Result): Result;
+}
+
 /** Decides which callers may use the instance of a key. Its checks throw `PermissionDenied`. */
 export interface Guard {
   /** Checks a call whose roles have matched, as far as the state of this node allows. Runs outside of the log. */
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void;
   /** Checks the command of a client just before it runs. */
-  checkCommand(instance: RegisteredMachine, name: string, caller: Principal): void;
+  checkCommand(instance: RegisteredMachine, name: string, caller: Principal, rules: RuleRunner): void;
   /** Checks a call that the group makes for a user. No roles have been checked, and it may be internal. */
   checkDelegated(
     instance: RegisteredMachine,
     method: Pick<Operation, 'kind' | 'name'>,
     user: Principal,
+    rules: RuleRunner,
   ): void;
   /** Checks a subscription just before it begins. */
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
@@ -219,8 +230,13 @@ export interface CommandMeter {
 }
 
 export interface VerifiedTransaction extends BegunTransaction {
-  /** Runs the method on a copy of the instance, without an undo log. Its output has no effect. */
-  runOnCopy(copy: RegisteredMachine, trace?: Trace): RunningCommand;
+  /**
+   * False after a run that has changed other entities, which a second run would find changed. Also false if a quota, a
+   * hook or a unique index has failed the command, because nothing checks those for a copy.
+   */
+  readonly isRepeatable: boolean;
+  /** Runs the method again on a copy of the instance, without an undo log. Its output has no effect. */
+  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void;
 }
 
 /** Looks for mistakes in commands, on this node only. */

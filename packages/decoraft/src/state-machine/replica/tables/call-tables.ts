@@ -6,7 +6,7 @@ import { getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { Draft } from './draft.js';
 import { type Command, OpenTable, type Write } from './table-methods.js';
-import type { OpenTables, Writer } from '../execution/open-tables.js';
+import type { OpenTables, Writer, WriteTotals } from '../execution/open-tables.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
@@ -27,10 +27,17 @@ export class CallTables implements OpenTables {
   /** Without it, the tables refuse writes. */
   readonly #command: Command | undefined;
   readonly #writes: Write[] = [];
+  readonly #totals: WriteTotals;
   #bytesBefore = 0;
-  #writtenBytes = 0;
 
-  constructor(store: TableStore, machine: RegisteredMachine, writer?: Writer, listener?: RowListener) {
+  constructor(
+    store: TableStore,
+    machine: RegisteredMachine,
+    writer: Writer | undefined,
+    listener: RowListener | undefined,
+    totals: WriteTotals,
+  ) {
+    this.#totals = totals;
     this.#store = store;
     this.#machine = machine;
     this.#listener = listener;
@@ -103,7 +110,8 @@ export class CallTables implements OpenTables {
 
   #admitWrite(write: Write, bytes: number): void {
     const { maxWrites, maxWrittenBytes } = this.#store.rules;
-    if (this.#writes.length === maxWrites || this.#writtenBytes + bytes > maxWrittenBytes) {
+    const totals = this.#totals;
+    if (totals.rowCount === maxWrites || totals.rowBytes + bytes > maxWrittenBytes) {
       const problem = `a command may write ${maxWrites} rows and ${maxWrittenBytes} bytes`;
       const remedy = 'divide the work, for example with this.schedule(0, …)';
       throw new DecoraftError(
@@ -112,6 +120,7 @@ export class CallTables implements OpenTables {
       );
     }
     this.#writes.push(write);
-    this.#writtenBytes += bytes;
+    totals.rowCount += 1;
+    totals.rowBytes += bytes;
   }
 }

@@ -30,6 +30,8 @@ export class Draft {
   /** The key of the directory, with which all other rows of the instance begin. */
   readonly owner: RowKey;
   readonly rows: Overlay;
+  /** Describes the rows with equal unique keys that a rewrite has found. Saving the draft reports them. */
+  readonly duplicates: string[] = [];
   readonly #storedRow: MachineRow | undefined;
   /** Other calls may share it, so it must not change. */
   readonly #storedDirectory: Directory | undefined;
@@ -102,6 +104,7 @@ export class Draft {
   }
 
   save(): void {
+    for (const message of this.duplicates.splice(0)) this.store.reportDuplicate(this.machine, message);
     this.store.writeChanges(this.rows.changes);
     this.store.writeDirectory(this.owner, this.#storedRow?.value, this.#storedDirectory, this.#directory);
   }

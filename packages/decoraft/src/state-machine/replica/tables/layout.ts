@@ -10,9 +10,10 @@
  * | owner                                                      | a {@link Directory} |
  * | owner, generation, `VALUES`, key                           | a {@link StoredRow} |
  * | owner, generation, `ENTRIES`, index name, index key, key   | empty               |
+ * | owner, generation, `COUNTS`, index name, prefix            | a number of entries |
  * | `GARBAGE`, owner                                           | empty               |
  *
- * The third kind of row is called an *entry* of an index. The fourth marks an owner that has rows to delete, so that
+ * The third kind of row is called an *entry* of an index. The last marks an owner that has rows to delete, so that
  * the background work finds those without reading every directory.
  *
  * This layout is a stored format: every later release must read it. See `semantics/versions.ts`.
@@ -42,6 +43,8 @@ export const GARBAGE = '\x11';
 export const VALUES = '\x01';
 /** Within a table, the first byte of its index entries. It directly follows `VALUES`. */
 export const ENTRIES = '\x02';
+/** Within a table, the first byte of the counts of its indexes. */
+export const COUNTS = '\x03';
 
 /** In an owner, the key of the entity follows `OWNERS` and the four bytes of its slot. */
 const ENTITY_KEY_START = 5;

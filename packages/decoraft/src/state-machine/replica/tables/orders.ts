@@ -1,7 +1,9 @@
 /** The two orders in which the rows of a table can be read: by their own keys, and by their keys in an index. */
 import { DecoraftError, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
 import { decodeKey, encodeKey, type KeySpace, type MachineRow, mayBeShortened } from '../../../rows/index.js';
-import { callPure } from '../../state/table-fields.js';
+import type { AnyIndex } from '../../api/table.js';
+import { encodeCountedPrefix } from '../../state/index-keys.js';
+import { callPure, getConstraints, listIndexKeys } from '../../state/table-fields.js';
 import { ENTRIES, VALUES } from './layout.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
@@ -62,7 +64,8 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
   readonly base: RowKey;
   readonly place: string;
   readonly rows: TableRows;
-  readonly #getIndexKey: (value: unknown, key: OrderedKey) => OrderedKey | undefined;
+  readonly #name: string;
+  readonly #index: AnyIndex;
   readonly #assertBuilt: (place: string) => void;
 
   /**
@@ -72,8 +75,8 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
   constructor(rows: TableRows, name: string, assertBuilt: (place: string) => void) {
     const place = `${rows.place}.index('${name}')`;
     const { indexes } = rows.field;
-    const getIndexKey = Object.hasOwn(indexes, name) ? indexes[name] : undefined;
-    if (!getIndexKey)
+    const index = Object.hasOwn(indexes, name) ? indexes[name] : undefined;
+    if (!index)
       throw new DecoraftError(
         'InvalidArgument',
         `${place} does not exist; add it to the indexes of the table`,
@@ -81,7 +84,8 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
     this.base = ENTRIES + encodeKey(name, place);
     this.place = place;
     this.rows = rows;
-    this.#getIndexKey = getIndexKey;
+    this.#name = name;
+    this.#index = index;
     this.#assertBuilt = assertBuilt;
   }
 
@@ -92,6 +96,12 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
   scan(range: RowRange, limit: number): Iterable<MachineRow> {
     this.#assertBuilt(this.place);
     return this.rows.scan(range, limit);
+  }
+
+  count(prefix: OrderedKey): number {
+    const start = encodeCountedPrefix(prefix, getConstraints(this.#index).countPrefix, this.place);
+    this.#assertBuilt(this.place);
+    return this.rows.count(this.#name, start);
   }
 
   getContent(entry: MachineRow): RowContent {
@@ -109,7 +119,10 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
     const value = this.rows.readValue(content);
     if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
     // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
-    const indexKey = callPure(this.rows.field.realm, this.place, () => this.#getIndexKey(value, key));
+    const indexKeys = callPure(this.rows.field.realm, this.place, () =>
+      listIndexKeys(this.#index, value, key),
+    );
+    const indexKey = indexKeys.find((each) => position.startsWith(encodeKey(each, this.place, 'index')));
     return { indexKey: indexKey ?? storedIndexKey, key, value };
   }
 }

@@ -7,7 +7,7 @@
  */
 import { type OrderedKey, rethrowFault, type RowKey } from '../../../base/index.js';
 import { decodeKey, type MachineRow, toPrefixRange } from '../../../rows/index.js';
-import { encodeRow } from '../../state/table-fields.js';
+import { type EncodedRow, encodeRow } from '../../state/table-fields.js';
 import { CallFailed, type UserCalls } from '../execution/user-calls.js';
 import type { PausableWork } from '../common/pausable.js';
 import { Draft } from './draft.js';
@@ -94,6 +94,7 @@ export function rewriteRows(
       if (failure) throw failure;
       const row = encodeRow(table.field, key, table.readValue(readContent(before)), table.place);
       table.replace(key, before, { ...row, version: draft.machine.version, weight });
+      noteDuplicates(table, row);
     } catch (thrown) {
       rethrowFault();
       if (!onFailure) throw thrown;
@@ -109,6 +110,17 @@ export function rewriteRows(
     head.version = draft.machine.version;
   }
   return used;
+}
+
+/** A unique index keeps the duplicates from before it was declared. Only a person can choose among them. */
+function noteDuplicates(table: TableRows, row: EncodedRow): void {
+  const format = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);
+  for (const { entry, index } of table.listUniqueEntries(row)) {
+    const other = table.findOtherHolder(entry, row.key);
+    if (other === undefined) continue;
+    const problem = `${table.name}.index('${index}') is unique, but the older rows ${format(other)} and ${format(row.key)} share a key`;
+    table.draft.duplicates.push(`${problem}; change or delete one of them`);
+  }
 }
 
 interface TakenRows {

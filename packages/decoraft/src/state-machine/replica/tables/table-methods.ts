@@ -8,7 +8,8 @@ import {
 import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { type EncodedRow, encodeRow } from '../../state/table-fields.js';
-import { toTablePrefix } from './layout.js';
+import { UniqueViolation } from '../../state/index-keys.js';
+import { decodeStoredRow, toTablePrefix } from './layout.js';
 import type { Writer } from '../execution/open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
@@ -73,6 +74,7 @@ export class OpenTable implements AnyTable {
     const rows = this.#rows;
     const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place);
     this.#admitWrite(row, rows.weigh(row));
+    if (row.entries.length > 0) this.#assertUnique(row);
     rows.put(row);
   }
 
@@ -98,15 +100,31 @@ export class OpenTable implements AnyTable {
   }
 
   index(name: string): TableIndex<OrderedKey, unknown> {
-    const order = new IndexOrder(this.#rows, name, (place) => {
-      // Through `demand`, a timer or message waits for the index instead of failing.
-      if (this.#command) this.#command.writer.demand(() => this.#assertBuilt(name, place));
-      else this.#assertBuilt(name, place);
-    });
+    const order = new IndexOrder(this.#rows, name, (place) => this.#demandBuilt(name, place));
     return {
       range: (range) => readRange(order, range, this.#rules.maxRangeBytes),
       page: (range) => readPage(order, range),
+      count: (prefix = []) => order.count(prefix),
     };
+  }
+
+  /** Checks the keys that a row adds to unique indexes. A row may keep a duplicate from before the index. */
+  #assertUnique(row: EncodedRow): void {
+    const rows = this.#rows;
+    for (const { entry, index } of rows.listUniqueEntries(row)) {
+      const place = `${rows.place}.index('${index}')`;
+      this.#demandBuilt(index, place);
+      if (rows.findOtherHolder(entry, row.key) === undefined) continue;
+      const stored = rows.find(row.key);
+      if (!stored || !decodeStoredRow(stored.value).entries.includes(entry))
+        throw new UniqueViolation(place, index);
+    }
+  }
+
+  /** Through `demand`, a timer or message waits for the index instead of failing. */
+  #demandBuilt(name: string, place: string): void {
+    if (this.#command) this.#command.writer.demand(() => this.#assertBuilt(name, place));
+    else this.#assertBuilt(name, place);
   }
 
   #encodeKey(key: OrderedKey): RowKey {

@@ -1,10 +1,12 @@
 import { NO_BYTES, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
-import type { MachineRow } from '../../../rows/index.js';
+import { decodeKey, encodeKey, listPrefixes, type MachineRow, toPrefixRange } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
-import { type EncodedRow, getTable } from '../../state/table-fields.js';
+import { decodeCount, encodeCount } from '../../state/index-keys.js';
+import { COUNTED, type EncodedRow, getConstraints, getTable } from '../../state/table-fields.js';
 import { listConversions } from '../machines/row-migration.js';
 import type { Draft } from './draft.js';
 import {
+  COUNTS,
   decodeStoredRow,
   encodeStoredRow,
   ENTRIES,
@@ -111,18 +113,57 @@ export class TableRows {
     const before = bytes && decodeStoredRow(bytes);
     draft.rows.replace(prefix + VALUES + key, bytes, after && encodeStoredRow(after));
 
-    const oldEntries = before?.entries ?? [];
-    const newEntries = after?.entries ?? [];
-    for (const entry of oldEntries)
-      if (!newEntries.includes(entry))
-        draft.rows.replace(prefix + ENTRIES + entry + key, NO_BYTES, undefined);
-    for (const entry of newEntries)
-      if (!oldEntries.includes(entry))
-        draft.rows.replace(prefix + ENTRIES + entry + key, undefined, NO_BYTES);
-
+    if (before?.entries.length || after?.entries.length)
+      this.#replaceEntries(prefix, key, before?.entries ?? [], after?.entries ?? []);
     head.size += (after ? 1 : 0) - (before ? 1 : 0);
     head.bytes += (after?.weight ?? 0) - (before?.weight ?? 0);
     if (head.size === 0) draft.removeHead(this.name);
+  }
+
+  #replaceEntries(prefix: RowKey, key: RowKey, before: readonly RowKey[], after: readonly RowKey[]): void {
+    const oldEntries = new Set(before);
+    const newEntries = new Set(after);
+    const counts = new Map<RowKey, number>();
+    const move = (entry: RowKey, change: 1 | -1): void => {
+      if (entry[0] === COUNTED)
+        for (const row of listCountRows(entry)) counts.set(row, (counts.get(row) ?? 0) + change);
+      else if (change > 0) this.draft.rows.replace(prefix + ENTRIES + entry + key, undefined, NO_BYTES);
+      else this.draft.rows.replace(prefix + ENTRIES + entry + key, NO_BYTES, undefined);
+    };
+    for (const entry of before) if (!newEntries.has(entry)) move(entry, -1);
+    for (const entry of after) if (!oldEntries.has(entry)) move(entry, 1);
+    for (const [row, change] of counts) {
+      if (change === 0) continue;
+      const count = this.draft.rows.find(prefix + row)?.value;
+      this.draft.rows.replace(prefix + row, count, encodeCount(decodeCount(count) + change));
+    }
+  }
+
+  /** Returns the number of entries of an index whose keys begin with these bytes. The index must count them. */
+  count(index: string, start: RowKey): number {
+    const { draft, head, place } = this;
+    return decodeCount(
+      head && draft.rows.find(this.#getPrefix(head) + COUNTS + encodeKey(index, place) + start)?.value,
+    );
+  }
+
+  /** Returns the entries of a row in unique indexes, with the names of those. */
+  listUniqueEntries({
+    entries,
+  }: Pick<EncodedRow, 'entries'>): readonly { readonly index: string; readonly entry: RowKey }[] {
+    const { indexes } = this.field;
+    return Object.keys(indexes).flatMap((index) => {
+      if (!getConstraints(indexes[index]!).unique) return [];
+      const name = encodeKey(index, this.place);
+      return entries.filter((entry) => entry.startsWith(name)).map((entry) => ({ index, entry }));
+    });
+  }
+
+  /** Returns the key of a row other than `own` that has the same entry. */
+  findOtherHolder(entry: RowKey, own: RowKey): RowKey | undefined {
+    const base = ENTRIES + entry;
+    const holders = Array.from(this.scan(toPrefixRange(base), 2), (row) => this.getPosition(row, base));
+    return holders.find((holder) => holder !== own);
   }
 
   /** Estimates the bytes that a row and its index entries take in the store. */
@@ -138,4 +179,14 @@ export class TableRows {
     if (this.#known?.head !== head) this.#known = { head, prefix: toTablePrefix(this.draft.owner, head) };
     return this.#known.prefix;
   }
+}
+
+/** Returns the counts to which an entry contributes, relative to the prefix of its table. */
+function listCountRows(counted: RowKey): readonly RowKey[] {
+  const nameStart = COUNTED.length + 1;
+  const [, keyStart] = decodeKey(counted, nameStart);
+  const base = COUNTS + counted.slice(nameStart, keyStart);
+  return listPrefixes(counted.slice(keyStart), counted.charCodeAt(COUNTED.length)).map(
+    (prefix) => base + prefix,
+  );
 }

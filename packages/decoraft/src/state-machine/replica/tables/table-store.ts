@@ -10,6 +10,7 @@ import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
 import type { WatchedRows } from '../execution/live-queries.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import {
@@ -103,6 +104,15 @@ export class TableStore {
       sum = (sum + rowDigest.value) | 0;
     }
     this.#core.calls.digest.running?.addWord(sum);
+  }
+
+  /** Makes the leader log two rows that violate a new unique index. */
+  reportDuplicate(
+    { key = '', name: machine }: Pick<RegisteredMachine, 'key' | 'name'>,
+    message: string,
+  ): void {
+    const { effects, visibleIndex: index } = this.#core;
+    effects.addEffects([{ kind: 'row-failed', index, machine, key, code: 'AlreadyExists', message }]);
   }
 
   /** Starts the background work that migrates and indexes stored rows, from the beginning even if it is in progress. */

@@ -112,9 +112,13 @@ export class TableStores {
   }
 
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine, writer?: Writer): CallTables | undefined {
+  open(
+    machine: RegisteredMachine,
+    writer?: Writer,
+    totals = { rowCount: 0, rowBytes: 0 },
+  ): CallTables | undefined {
     if (machine.tables.length === 0) return undefined;
-    return new CallTables(this.getStore(machine.id), machine, writer, this.beforeRowChange);
+    return new CallTables(this.getStore(machine.id), machine, writer, this.beforeRowChange, totals);
   }
 
   /** Runs a query or an access rule, which may read the tables of its instance. */

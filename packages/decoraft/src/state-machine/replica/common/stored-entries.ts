@@ -4,7 +4,7 @@ import { readMany } from '../../../protocol/index.js';
 
 /** The place of an entity in one index. Part of its record, so it moves with it in a split. */
 export interface StoredEntry {
-  /** The ID of the index. */
+  /** The ID of the index. An entity with several keys has several entries with the same ID. */
   readonly index: string;
   /** Empty if the index leaves the entity out. */
   readonly key: RowKey;
@@ -12,6 +12,14 @@ export interface StoredEntry {
 }
 
 export type Entries = readonly StoredEntry[];
+
+/** The entries of an entity that a transaction has changed. */
+export interface PendingEntries {
+  readonly entity: string;
+  /** The entries that the rows of the indexes still show. */
+  readonly stored: Entries;
+  readonly after: Entries;
+}
 
 export const NO_ENTRIES: Entries = [];
 

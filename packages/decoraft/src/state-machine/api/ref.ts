@@ -1,0 +1,109 @@
+import { DecoraftError } from '../../base/index.js';
+import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../protocol/index.js';
+import { type EntityCaller, getSources } from '../realm/sources.js';
+import { getFirstName } from './decorators.js';
+import type { StateMachine } from './machine.js';
+
+type MachineClass<Machine> = abstract new (...args: never[]) => Machine;
+
+/** The commands and queries of an entity, see {@link ref}. Other methods do not exist at run time. */
+export type EntityRef<Machine> = {
+  readonly [
+    Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends (...args: never[]) => unknown
+      ? Name
+      : never
+  ]: Machine[Name];
+};
+
+/** The indexes of a class of entities, see {@link ref}. */
+export type IndexesRef<Machine> = {
+  readonly [
+    Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends () => AnyIndexEntry
+      ? Name
+      : never
+  ]: Machine[Name] extends (() => infer Entry extends AnyIndexEntry) ? IndexRef<Entry> : never;
+};
+
+export interface IndexRef<Entry extends AnyIndexEntry> {
+  (range: IndexRange<Entry>): IndexPage<Entry>;
+  /** Returns the number of entries with a prefix, which may have up to `IndexOptions.countPrefix` parts. */
+  count(prefix?: IndexPrefix<Entry>): number;
+}
+
+export interface CreateRef {
+  <Machine extends StateMachine>(
+    type: MachineClass<Machine>,
+    machine: string,
+    key: string,
+  ): EntityRef<Machine>;
+  <Machine extends StateMachine>(type: MachineClass<Machine>, machine: string): IndexesRef<Machine>;
+}
+
+export interface Ref extends CreateRef {
+  /** Like `ref`, but does not check the receiver's `access`. Use it where your own code has decided on the access. */
+  readonly asSystem: CreateRef;
+  /** Whether an entity has had a successful command, and was neither destroyed nor erased since. Checks no access. */
+  exists(type: MachineClass<StateMachine>, machine: string, key: string): boolean;
+}
+
+/**
+ * Calls another entity of the same group, like a method of a local object. Without a key, it reads an index. It works
+ * in commands, queries and access rules, also in those of a single machine.
+ *
+ * - A **query** sees all entities in one consistent state. A live query runs again when anything that it has read changes.
+ * - A **command** may also call commands. All their fields, rows, timers, messages and events commit together, or not
+ *   at all. If a call fails, the whole command fails, even if it catches the error.
+ *
+ * Arguments and results are copies. The receiver has the same time, principal and random numbers as its caller. Its
+ * `access` applies to that principal, unless you use `ref.asSystem` or call from an access rule. Its `roles` and
+ * `input` schemas do not apply, and its method may be `internal`. An entity that does not exist has its initial
+ * fields, and its first command creates it.
+ *
+ * One call may read 1,000 other entities, change 100, and nest 8 levels deep. A group whose classes use `ref` cannot
+ * be split.
+ *
+ * @param type The class of the receiver. Only gives the names and types of its methods.
+ * @param machine The name under which the receiver is registered with `entities(…)`.
+ * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
+ *   `PermissionDenied`. They throw `InvalidArgument` above a limit, for a command in a query, and for a command of an
+ *   entity whose own command is still running. They throw `Unavailable` while an index is being built, or while the
+ *   active release of the receiver does not fit the caller; timers and messages wait then.
+ * @example
+ * ```ts
+ * @cmd transfer(to: string, cents: number): void {
+ *   this.withdraw(cents);
+ *   ref.asSystem(Account, 'accounts', to).deposit(cents);
+ * }
+ *
+ * @qry page() {
+ *   const { items } = ref(Task, 'tasks').byBoard({ prefix: [this.key], limit: 20 });
+ *   return items.map(({ value }) => ref(Person, 'people', value).profile());
+ * }
+ * ```
+ */
+export const ref: Ref = /* @__PURE__ */ Object.assign(/* @__PURE__ */ createRef(true), {
+  asSystem: /* @__PURE__ */ createRef(false),
+  exists: (_type: unknown, machine: string, key: string) => getCaller().exists(machine, key),
+});
+
+function createRef(isGuarded: boolean): CreateRef {
+  return ((type: MachineClass<StateMachine>, machine: string, ...address: readonly unknown[]) => {
+    const get = (_target: object, name: string | symbol): unknown => {
+      const target = { machine, method: getFirstName(type, String(name)), isGuarded };
+      // A key that is `undefined` by mistake must not select the indexes.
+      if (address.length > 0) return (...args: unknown[]) => getCaller().call(target, address[0], args);
+      const count = (prefix: unknown = []): number => getCaller().count(target, prefix);
+      return Object.assign((range: unknown) => getCaller().list(target, range), { count });
+    };
+    return new Proxy({}, { get });
+  }) as CreateRef;
+}
+
+function getCaller(): EntityCaller {
+  const { entities } = getSources();
+  if (entities) return entities;
+  throw new DecoraftError(
+    'InvalidArgument',
+    'ref() only works in a command, a query or an access rule, and not in a constructor, an index, a migration, a snapshot hook or a workflow; move the call',
+  );
+}

@@ -1,0 +1,100 @@
+/** Finds the operations that `ref` names, and checks that their active releases fit the caller. */
+import { DecoraftError, NO_BYTES } from '../../../base/index.js';
+import {
+  BUNDLE_PART,
+  createBuildingError,
+  findBrokenLink,
+  isSystemMachine,
+  isWorkflow,
+  LIST_KEYS,
+  machineId,
+  type OperationId,
+  operationId,
+} from '../../../protocol/index.js';
+import type { RefTarget } from '../../realm/sources.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { MachineRegistry } from '../registry/machine-registry.js';
+import type { BoundOperation } from '../registry/operation.js';
+import type { Features } from '../registry/seams.js';
+import type { MachineDispatcher } from './machine-dispatcher.js';
+
+interface ReceiverGroup {
+  readonly machines: MachineRegistry;
+  readonly dispatcher: MachineDispatcher;
+  readonly features: Pick<Features, 'ownership'>;
+}
+
+/** The code that makes a call. */
+export interface Origin {
+  readonly machine: RegisteredMachine;
+  /** Whether the result can affect the replicated state, so that all replicas must find the same code. */
+  readonly isLogged: boolean;
+}
+
+export function refuseCall(problem: string): never {
+  throw new DecoraftError('InvalidArgument', `ref: ${problem}`);
+}
+
+export class Receivers {
+  readonly #group: ReceiverGroup;
+  /** The operations that were found at {@link #revision} of the activations, by caller, receiver and method. */
+  readonly #found = new Map<string, BoundOperation>();
+  #revision = 0;
+
+  constructor(group: ReceiverGroup) {
+    this.#group = group;
+  }
+
+  /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
+  findOperation(origin: Origin, target: RefTarget): BoundOperation {
+    const { features, machines } = this.#group;
+    if (features.ownership.hasNeighbours) refuseCall('this group is split; send a message instead');
+    if (machines.activations.revision !== this.#revision) this.#found.clear();
+    this.#revision = machines.activations.revision;
+    const id = `${origin.isLogged} ${origin.machine.id} ${target.method} ${target.machine}`;
+    const bound = this.#found.get(id) ?? this.#bind(origin, target);
+    this.#found.set(id, bound);
+    return bound;
+  }
+
+  /** Returns an operation that each class of entities has. Throws like {@link findOperation}. */
+  findAny(origin: Origin, machine: string): BoundOperation {
+    return this.findOperation(origin, { machine, method: LIST_KEYS.name, isGuarded: false });
+  }
+
+  #bind(origin: Origin, { machine: name, method }: RefTarget): BoundOperation {
+    const receiver = this.#findMachine(origin, name);
+    if (!receiver.entityOptions || isWorkflow(receiver.table))
+      refuseCall(`${name} is a ${receiver.entityOptions ? 'workflow' : 'single machine'}; send it a message`);
+    const caller = origin.machine;
+    const broken = findBrokenLink(caller.table, { ...receiver.table, operations: receiver.operations });
+    if (broken)
+      throw createBuildingError(
+        `${caller.name} was released for another version of ${name}.${broken.method}; deploy or roll back both together`,
+      );
+    // Later builds may run the entries of a release of 1.0.0-rc.2, although their queries differ.
+    if (origin.isLogged && hasBundle(caller) && !hasBundle(receiver))
+      throw createBuildingError(`${name} runs a release of 1.0.0-rc.2; run \`decoraft release\`, and deploy`);
+    const operation = receiver.operations.get(operationId(method));
+    if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);
+    const call = { machine: receiver.id, operation: operation.id as OperationId, args: NO_BYTES };
+    return this.#group.dispatcher.resolve(operation.kind, call);
+  }
+
+  /** A query needs no activation: a new machine has its initial state until then. */
+  #findMachine({ isLogged }: Origin, name: string): RegisteredMachine {
+    const { machines } = this.#group;
+    if (typeof name !== 'string') refuseCall(`the name of the machine must be a string, got ${typeof name}`);
+    machines.assertNameNotRemoved(name);
+    const hash = machineId(name);
+    const id = isLogged ? machines.activations.ofName(hash)?.activated.machine : machines.translateId(hash);
+    const machine = id === undefined || isSystemMachine(id) ? undefined : machines.find(id);
+    if (machine) return machine.active;
+    const problem = `the group runs no machine ${name}; check the name, and that all nodes register it`;
+    if (!isLogged) refuseCall(problem);
+    if (machines.find(hash)) machines.missedReceivers.add(hash);
+    throw createBuildingError(`ref: ${problem}`);
+  }
+}
+
+const hasBundle = ({ table }: RegisteredMachine): boolean => BUNDLE_PART in (table.code?.fingerprint ?? {});
