@@ -32,12 +32,28 @@ export function shorten(text: string): string {
  */
 export function recordChanges(replay: Replay): () => Iterable<string> {
   const touched = new Map<string, { readonly before: unknown; readonly read: () => unknown }>();
-  const touch = (machine: MachineId, key: string | undefined, suffix: string, read: () => unknown): void => {
+  const touch = (
+    machine: MachineId,
+    key: string | undefined,
+    suffix: string,
+    read: () => unknown,
+    readBefore = read,
+  ): void => {
     const name = replay.replica.machines.findName(machine) ?? '';
     const path = (key === undefined ? name : `${name}[${formatInline(key)}]`) + suffix;
-    if (!touched.has(path)) touched.set(path, { before: read(), read });
+    if (!touched.has(path)) touched.set(path, { before: readBefore(), read });
   };
   replay.beforeChange = (machine, key) => touch(machine, key, '', () => copyFields(replay, machine, key));
+  replay.beforeNestedChange = (entity) => {
+    const { id, key } = entity;
+    touch(
+      id,
+      key,
+      '',
+      () => copyFields(replay, id, key),
+      () => copyFields(replay, id, key, entity),
+    );
+  };
   const { tables } = replay.replica;
   tables.beforeRowChange = (machine, name, row) =>
     touch(machine.id, machine.key, `${toSuffix(name)}[${formatInline(row)}]`, () =>
@@ -48,14 +64,21 @@ export function recordChanges(replay: Replay): () => Iterable<string> {
   };
 }
 
-function copyFields({ replica }: Replay, machine: MachineId, key: string | undefined): unknown {
+type AwakeEntity = Parameters<NonNullable<Replay['beforeNestedChange']>>[0];
+
+function copyFields(
+  { replica }: Replay,
+  machine: MachineId,
+  key: string | undefined,
+  awake?: AwakeEntity,
+): unknown {
   try {
     const inspector = replica.machines.inspect(machine);
-    const fields = inspector?.readFields(key);
+    const fields = inspector?.readFields(key, awake);
     if (!fields) return ABSENT;
     return Object.fromEntries([
       ...Object.entries(fields).map(([name, value]) => [name, copy(value)]),
-      ...Array.from(inspector!.readTables(key), ([name, { size }]) => [name, { size }]),
+      ...Array.from(inspector!.readTables(key, awake), ([name, { size }]) => [name, { size }]),
     ]);
   } catch {
     // The key is invalid, and the command fails for the same reason.

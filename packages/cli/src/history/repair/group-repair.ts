@@ -1,4 +1,10 @@
-import { decodeProposal, type RepairProposal, type RepairResult } from 'decoraft/internal/protocol';
+import {
+  decodeProposal,
+  MAX_LINKED_REPAIRS,
+  MAX_REPAIR_BYTES,
+  type RepairProposal,
+  type RepairResult,
+} from 'decoraft/internal/protocol';
 import type { Chain, CorrectedReplay, Span } from 'decoraft/internal/replay';
 import type { RepairClient } from 'decoraft/internal/server';
 import { hostname, userInfo } from 'node:os';
@@ -7,7 +13,7 @@ import { loadApp } from '../app.js';
 import type { Invocation } from '../history-command.js';
 import { findSpans } from '../spans.js';
 import { withCorrectedReplay } from './find-victims.js';
-import type { Plan, PlannedGroup, Victim } from './plan.js';
+import { groupLinked, type Plan, type PlannedGroup, type Victim } from './plan.js';
 import { toVictim } from './victims.js';
 
 const PARALLEL_REPAIRS = 32;
@@ -23,6 +29,14 @@ export interface KeyResult {
   readonly isRecomputed: boolean;
   /** `right`: the key was repaired earlier, or its state does not differ. */
   readonly result: RepairResult | { readonly kind: 'right' };
+}
+
+const RIGHT = { kind: 'right' } as const;
+
+/** The reason why a key must not be repaired. */
+interface Refusal {
+  readonly name: string;
+  readonly reason: string;
 }
 
 interface GroupRepairOptions {
@@ -93,7 +107,12 @@ export class GroupRepair {
       const victim = toVictim(difference);
       current.set(victim.name, victim);
     }
-    await this.#repairAll(changed.map((old) => current.get(old.name) ?? { ...old, isDone: true }));
+    // The result also has the linked keys, and those may have become wrong since the plan.
+    const right = changed.filter(({ name }) => !current.has(name));
+    await this.#repairAll([
+      ...current.values(),
+      ...right.map((old): Victim => ({ ...old, linkedSet: undefined, isDone: true })),
+    ]);
   }
 
   /** Returns the source as it is now, from the same entries on as in the plan. */
@@ -137,38 +156,72 @@ export class GroupRepair {
   }
 
   async #repairAll(victims: readonly Victim[]): Promise<void> {
-    for (let at = 0; at < victims.length; at += PARALLEL_REPAIRS) {
+    const groups = groupLinked(victims);
+    for (let at = 0; at < groups.length; at += PARALLEL_REPAIRS) {
       this.#options.history.signal.throwIfAborted();
       await Promise.all(
-        victims.slice(at, at + PARALLEL_REPAIRS).map(async (victim) => {
-          const result = await this.#repair(victim);
-          const planned = this.#planned.get(victim.name)!;
-          this.results.set(victim.name, { victim, result, isRecomputed: victim !== planned });
-          if (result.kind === 'repaired' || result.kind === 'right') planned.isDone = true;
-        }),
+        groups.slice(at, at + PARALLEL_REPAIRS).map((linked) => this.#repairTogether(linked)),
       );
     }
   }
 
-  async #repair(victim: Victim): Promise<KeyResult['result']> {
-    const { doubtIndex, hasOtherResults, isDone, name, obstacle, part, repair } = victim;
-    const { client, withResults } = this.#options;
-    if (obstacle !== undefined) return { kind: 'refused', reason: obstacle };
-    if (isDone || repair === undefined) return { kind: 'right' };
-    if (hasOtherResults && !withResults)
-      return { kind: 'refused', reason: 'its results or messages differ; decide, and add --with-results' };
-    if (doubtIndex !== undefined) {
-      const problem = `it has an intervention or a dead letter at entry ${doubtIndex}`;
-      // The operator has only decided on the history that the plan shows.
-      if (doubtIndex !== this.#planned.get(name)!.doubtIndex)
-        return { kind: 'refused', reason: `${problem}, which the plan lacks; make a new plan` };
-      if (!withResults)
-        return { kind: 'refused', reason: `${problem}; check the candidate's state, and add --with-results` };
+  /** Repairs one key, or the keys that transactions have linked. */
+  async #repairTogether(victims: readonly Victim[]): Promise<void> {
+    const wrong = victims.filter(isWrong);
+    const [refusal] = wrong.length === 0 ? [] : victims.flatMap((victim) => this.#findRefusal(victim) ?? []);
+    const shared = refusal || wrong.length === 0 ? undefined : await this.#send(wrong);
+    for (const victim of victims) {
+      const result = isWrong(victim) ? (shared ?? this.#explain(victim, refusal!)) : RIGHT;
+      const planned = this.#planned.get(victim.name);
+      this.results.set(victim.name, { victim, result, isRecomputed: victim !== planned });
+      if (planned && (result.kind === 'repaired' || (result.kind === 'right' && !refusal)))
+        planned.isDone = true;
     }
-    const proposal = decodeProposal(Buffer.from(repair, 'base64')) as RepairProposal;
-    return client.repair(part, { ...proposal, operator: this.#operator });
+  }
+
+  /** A key names its own obstacle. Without one, it names the linked key that has stopped the repair. */
+  #explain(victim: Victim, first: Refusal): RepairResult {
+    const own = this.#findRefusal(victim);
+    return { kind: 'refused', reason: own?.reason ?? `it is linked with ${first.name}: ${first.reason}` };
+  }
+
+  #findRefusal({ doubtIndex, hasOtherResults, isDone, name, obstacle }: Victim): Refusal | undefined {
+    const { withResults } = this.#options;
+    if (obstacle !== undefined) return { name, reason: obstacle };
+    if (isDone) return undefined;
+    if (hasOtherResults && !withResults)
+      return { name, reason: 'its results or messages differ; decide, and add --with-results' };
+    if (doubtIndex === undefined) return undefined;
+    const problem = `it has an intervention or a dead letter at entry ${doubtIndex}`;
+    // The operator has only decided on the history that the plan shows.
+    if (doubtIndex !== this.#planned.get(name)?.doubtIndex)
+      return { name, reason: `${problem}, which the plan lacks; make a new plan` };
+    return withResults
+      ? undefined
+      : { name, reason: `${problem}; check the candidate's state, and add --with-results` };
+  }
+
+  async #send(victims: readonly Victim[]): Promise<RepairResult> {
+    const encoded = victims.map(({ repair }) => Buffer.from(repair!, 'base64'));
+    const bytes = encoded.reduce((sum, { length }) => sum + length, 0);
+    if (victims.length > MAX_LINKED_REPAIRS || bytes > MAX_REPAIR_BYTES) {
+      const problem = `it is one of ${victims.length} linked keys with ${bytes} bytes, but a repair may have ${MAX_LINKED_REPAIRS} and ${MAX_REPAIR_BYTES}`;
+      return {
+        kind: 'refused',
+        reason: `${problem}; correct them with commands of your own, from the list of --json`,
+      };
+    }
+    const repairs = encoded.map((each) => ({
+      ...(decodeProposal(each) as RepairProposal),
+      operator: this.#operator,
+    }));
+    const proposal = repairs.length === 1 ? repairs[0]! : ({ kind: 'linked-repair', repairs } as const);
+    return this.#options.client.repair(victims[0]!.part, proposal);
   }
 }
+
+const isWrong = ({ isDone, obstacle, repair }: Victim): boolean =>
+  obstacle !== undefined || (!isDone && repair !== undefined);
 
 /** All holders of the cluster's secret are one principal, so the log also gets this name. */
 function getOperator(): string {

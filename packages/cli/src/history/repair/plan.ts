@@ -23,6 +23,8 @@ export interface Victim {
   /** A `repair` proposal in base64. Absent if the state is right, or if there is an {@link obstacle}. */
   readonly repair?: string | undefined;
   readonly obstacle?: string | undefined;
+  /** Equal for the keys that transactions have changed together. All of those are repaired in one entry, or none. */
+  readonly linkedSet?: string | undefined;
   /** Set by `decoraft repair`. */
   isDone?: true;
 }
@@ -30,6 +32,17 @@ export interface Victim {
 /** Whether only `--with-results` repairs a key. */
 export function needsDecision({ doubtIndex, hasOtherResults }: Victim): boolean {
   return hasOtherResults || doubtIndex !== undefined;
+}
+
+/** Returns the victims in groups that are repaired together. */
+export function groupLinked(victims: readonly Victim[]): readonly (readonly Victim[])[] {
+  const groups = new Map<string | Victim, Victim[]>();
+  for (const victim of victims) {
+    const id = victim.linkedSet ?? victim;
+    if (!groups.has(id)) groups.set(id, []);
+    groups.get(id)!.push(victim);
+  }
+  return [...groups.values()];
 }
 
 export interface PlannedGroup {

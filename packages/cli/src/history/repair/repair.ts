@@ -7,7 +7,7 @@ import { readCredentials } from '../../credentials.js';
 import { formatCount } from '../../output.js';
 import { withHistory } from '../history-command.js';
 import { GroupRepair, type KeyResult } from './group-repair.js';
-import { needsDecision, type Plan, readPlan, writePlan } from './plan.js';
+import { groupLinked, needsDecision, type Plan, readPlan, type Victim, writePlan } from './plan.js';
 import { formatName, formatVictim, formatVictims, toRecord } from './victims.js';
 
 /** `decoraft repair`: applies the plan of a replay to the running cluster. */
@@ -53,8 +53,15 @@ export const repairCommand = defineClusterCommand({
 
 function preview({ options, report }: Invocation, { groups }: Plan): void {
   const victims = groups.flatMap((group) => group.victims).filter(({ isDone }) => !isDone);
-  const possible = victims.filter(({ repair }) => repair !== undefined);
-  const chosen = possible.filter((victim) => !needsDecision(victim) || options['withResults']);
+  const isPossible = ({ obstacle }: Victim): boolean => obstacle === undefined;
+  const possible = groupLinked(victims)
+    .filter((linked) => linked.every(isPossible))
+    .flat()
+    .filter(({ repair }) => repair !== undefined);
+  const chosen = groupLinked(victims)
+    .filter((linked) => linked.every(isPossible) && (options['withResults'] || !linked.some(needsDecision)))
+    .flat()
+    .filter(({ repair }) => repair !== undefined);
   const others = possible.length - chosen.length;
   const more = others > 0 ? `, and --with-results for ${others} more` : '';
   report(victims.map(toRecord), [

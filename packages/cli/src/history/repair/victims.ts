@@ -11,7 +11,7 @@ import { decodeValue } from 'decoraft/internal/rpc';
 import { qualify } from '../../cluster/groups.js';
 import { formatCount } from '../../output.js';
 import { formatInline, listDifferences, shorten } from '../state-changes.js';
-import { needsDecision, type Victim } from './plan.js';
+import { groupLinked, needsDecision, type Victim } from './plan.js';
 
 /** The plan and `--json` have all lines of a key. */
 const MAX_PRINTED_LINES = 30;
@@ -27,6 +27,7 @@ export function toVictim(found: KeyDifference & { readonly part: string }): Vict
     repair:
       remedy.kind === 'repair' ? Buffer.from(encodeProposal(remedy.repair)).toString('base64') : undefined,
     obstacle: remedy.kind === 'impossible' ? remedy.reason : undefined,
+    linkedSet: found.linkedSet,
   };
 }
 
@@ -108,7 +109,15 @@ export function formatVictims(victims: readonly Victim[]): readonly string[] {
       (victim) => victim.hasOtherResults,
       'with other results or messages, which cannot be taken back (- is, + should be)',
     ),
+    ...groupLinked(victims).flatMap(formatLinked),
   ];
+}
+
+function formatLinked(victims: readonly Victim[]): readonly string[] {
+  if (victims.length < 2) return [];
+  const names = victims.slice(0, MAX_PRINTED_LINES).map(formatName).join(', ');
+  const more = victims.length > MAX_PRINTED_LINES ? ', …' : '';
+  return [`Transactions link ${victims.length} keys, which are only repaired together: ${names}${more}`, ''];
 }
 
 /** Returns a victim for `--json`. */

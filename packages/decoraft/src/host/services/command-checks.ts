@@ -36,6 +36,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'deliver',
   'delivered',
   'repair',
+  'linked-repair',
   'erase',
   'resolve-messages',
   'pause',

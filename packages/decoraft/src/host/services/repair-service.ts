@@ -3,6 +3,8 @@ import {
   decodeProposal,
   encodeProposal,
   GROUP_METHOD,
+  listRepairs,
+  MAX_LINKED_REPAIRS,
   type RepairProposal,
   type RepairResponse,
   type RepairStatus,
@@ -60,34 +62,37 @@ export class RepairService {
   }
 
   async #repair(payload: Uint8Array, { caller }: CallContext): Promise<RepairResponse> {
-    const repair = decodeProposal(payload);
-    if (repair.kind !== 'repair')
-      throw new DecoraftError('InvalidArgument', `expected a repair proposal, got ${repair.kind}`);
+    const proposal = decodeProposal(payload);
+    if (proposal.kind !== 'repair' && proposal.kind !== 'linked-repair')
+      throw new DecoraftError('InvalidArgument', `expected a repair proposal, got ${proposal.kind}`);
+    const repairs = listRepairs(proposal);
     const node = getLeaderNode(this.#host);
     // A new leader may not have applied the latest erasure yet.
     await node.reads.linearize();
     await node.snapshots.whenRestored();
     const { machines, split } = node.replica;
-    const { key, machine, operator } = repair;
     split.assertReady();
-    const refusal = await this.#compare(node, repair);
+    let refusal = proposal.kind === 'linked-repair' ? checkLinked(node, repairs) : undefined;
+    for (const repair of repairs) refusal ??= await this.#compare(node, repair);
     // After the comparison, during which an erasure may be applied.
-    const reason = findErasedInRepair(node.replica, repair);
+    const [reason] = repairs.flatMap((repair) => findErasedInRepair(node.replica, repair) ?? []);
     if (reason) return { kind: 'refused', reason };
     if (refusal) return refusal;
     // Before the entry, whose outcome this node may never see.
-    this.#host.ports.logger.log('warn', 'an operator requests to repair an entity', {
-      operator,
-      principal: caller?.principal.id,
-      machine: machines.findName(machine),
-      key,
-    });
+    for (const { key, machine, operator } of repairs)
+      this.#host.ports.logger.log('warn', 'an operator requests to repair an entity', {
+        operator,
+        principal: caller?.principal.id,
+        machine: machines.findName(machine),
+        key,
+      });
+    const logged = repairs.map((repair) => ({ ...repair, seenHash: undefined }));
     const { index, outcome } = await node.proposer.proposeStamped(
-      encodeProposal({ ...repair, seenHash: undefined }),
+      encodeProposal(proposal.kind === 'repair' ? logged[0]! : { ...proposal, repairs: logged }),
       caller,
     );
     if (outcome.kind === 'value') return { kind: decodeValue(outcome.value) as RepairStatus, index };
-    if (outcome.code === 'Moved') return { kind: 'moved', group: split.findRoute(key)! };
+    if (outcome.code === 'Moved') return { kind: 'moved', group: split.findRoute(repairs[0]!.key)! };
     return { kind: 'refused', reason: outcome.message };
   }
 
@@ -115,4 +120,17 @@ export class RepairService {
       return { kind: 'refused', reason: message };
     }
   }
+}
+
+/** Returns the refusal of linked repairs that the group cannot apply together. */
+function checkLinked({ replica }: RaftNode, repairs: readonly RepairProposal[]): RepairResponse | undefined {
+  const refuse = (reason: string): RepairResponse => ({ kind: 'refused', reason });
+  const keyCount = new Set(repairs.map(({ key, machine }) => `${machine}/${key}`)).size;
+  if (keyCount === 0 || keyCount > MAX_LINKED_REPAIRS || keyCount < repairs.length)
+    return refuse(`a linked repair needs 1 to ${MAX_LINKED_REPAIRS} different keys; make a new plan`);
+  // A member of 1.0.0-rc.2 could not read the entry.
+  if (!replica.semantics.commands.hasDigests)
+    return refuse('linked repairs wait for the upgrade of all nodes');
+  if (replica.features.ownership.hasNeighbours) return refuse('a split group cannot repair keys together');
+  return undefined;
 }

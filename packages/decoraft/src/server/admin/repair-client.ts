@@ -11,6 +11,7 @@ import {
   encodeProposal,
   GROUP_METHOD,
   groupServiceName,
+  type LinkedRepairProposal,
   type RepairProposal,
   type RepairResponse,
   type RepairResult,
@@ -51,7 +52,7 @@ export class RepairClient {
   /**
    * Follows the key if a split has moved it. If a response is lost, the repeated request reports `changed`.
    */
-  async repair(part: string, repair: RepairProposal): Promise<RepairResult> {
+  async repair(part: string, repair: LinkedRepairProposal | RepairProposal): Promise<RepairResult> {
     const bytes = await this.#call(part, GROUP_METHOD.repair, encodeProposal(repair));
     const response = decodeValue(bytes) as RepairResponse;
     return response.kind === 'moved' ? this.repair(response.group, repair) : response;

@@ -10,6 +10,10 @@
  * the candidate would have sent differently is reported like another result: both have left the key, and stay
  * as they were.
  *
+ * Machines that use `ref` or a unique index are the exception. A command of theirs may read any of their entities, so
+ * all of those are copied at the beginning: the machine is *mirrored*. The candidate then repeats whole transactions,
+ * and `linked-keys.ts` notes which keys they have changed together.
+ *
  * An operator may already have corrected a key by hand. The candidate repeats that correction although it has
  * not caused the damage, so its state may be wrong too. Only a person can tell, so such a key needs a decision.
  */
@@ -27,7 +31,7 @@ import type { RunningCommand } from '../../replica/execution/running-command.js'
 import type { CommandPosition } from '../../replica/common/position.js';
 import { getDefinition } from '../../replica/machines/definition.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Address, NewMessage } from '../../replica/common/delivery.js';
+import type { Address } from '../../replica/common/delivery.js';
 import type { EntityTimer } from '../entities/record.js';
 import { findChangedFields, findRemedy, type Remedy } from './difference.js';
 import {
@@ -39,10 +43,12 @@ import {
   readImage,
   subtract,
 } from './image.js';
-import { Shadow } from './shadow.js';
+import { type ClassOfMachine, LinkedKeys, listLinkedMachines } from './linked-keys.js';
+import { listEffects, NO_EFFECTS, type Output, Shadow } from './shadow.js';
 
 /** The most differing results and messages of one key that are kept. Further ones are only counted. */
 const MAX_OUTPUTS = 3;
+const MAX_NAMED_KEYS = 20;
 /** Ends a timer of the candidate that schedules itself again without a delay. */
 const MAX_TIMERS_IN_A_ROW = 100_000;
 /** The errors that the user's code decides. Others, such as a full queue, would have stopped any release. */
@@ -97,6 +103,8 @@ export interface KeyDifference {
   /** The changes since the beginning that the candidate has not run, so that a repair undoes them. */
   readonly undoneCount: number;
   readonly remedy: Remedy;
+  /** Equal for all keys that must be repaired together. `undefined` for a key without links. */
+  readonly linkedSet: string | undefined;
 }
 
 /** A key that has a copy. */
@@ -107,8 +115,8 @@ interface Tracked extends Address {
   exists: boolean;
   /** The `Removal.count` of the machine when the copy was made. */
   readonly removalCount: number;
-  /** Whether the history lacks a change of the key. */
-  hasGap: boolean;
+  /** Set if the copy may have missed a change of the key. Says why. */
+  gap: string | undefined;
   /** The last entry at which the timers of the copy were checked. */
   index: number;
   keepsTimers: boolean;
@@ -132,17 +140,41 @@ export class Candidate {
    */
   #change: RunningCommand | undefined;
   #sinceMs = 0;
+  readonly #links = new LinkedKeys();
+  /** The `Removal.count` of each mirrored machine when its entities were copied. */
+  readonly #mirrored = new Map<MachineId, number>();
+  /** The revision of the actual activations for which {@link followLinks} has run. */
+  #revision = -1;
 
   /** @param replica See {@link Shadow}. */
   constructor(replica: EntityReplica, options: CandidateOptions) {
     const { releases = new Map<string, number>() } = options;
     this.#options = options;
     this.#shadow = new Shadow(replica, releases);
-    for (const { id, instance, name, table } of replica.machines.registered()) {
-      // A run stays on the code with which it began, whatever the active release.
-      if (isWorkflow(table) || getDefinition(instance.constructor).isBuiltIn) continue;
-      if (releases.size === 0 || releases.has(name)) this.machines.set(id, this.#shadow.getMachine(id));
-    }
+    for (const machine of this.#listFollowable())
+      if (releases.size === 0 || releases.has(machine.name)) this.machines.set(machine.id, machine);
+    this.#addLinkedMachines([]);
+  }
+
+  /** A run stays on the code with which it began, whatever the active release, so workflows are left out. */
+  #listFollowable(): readonly RegisteredMachine[] {
+    return [...this.#shadow.replica.machines.registered()]
+      .filter(({ instance, table }) => !isWorkflow(table) && !getDefinition(instance.constructor).isBuiltIn)
+      .map(({ id }) => this.#shadow.getMachine(id));
+  }
+
+  /**
+   * Follows all linked machines as soon as one of them is followed, and returns them.
+   *
+   * @param actual The classes that the cluster has run, which may have other links than those of the candidate.
+   */
+  #addLinkedMachines(actual: readonly ClassOfMachine[]): readonly RegisteredMachine[] {
+    const followable = this.#listFollowable();
+    const ids = listLinkedMachines([...followable, ...actual]);
+    const linked = followable.filter(({ id }) => ids.has(id));
+    if (!linked.some(({ id }) => this.machines.has(id))) return [];
+    for (const machine of linked) this.machines.set(machine.id, machine);
+    return linked;
   }
 
   /** The number of keys that have changed since the beginning, or that the candidate migrates. */
@@ -158,9 +190,78 @@ export class Candidate {
     this.#shadow.replica.limits.restore(actual.limits.current);
     actual.commands.afterChange = (change) => void (this.#change = change);
     for (const tracked of this.#tracked.values()) if (holds(actual, tracked)) moveTo(actual, tracked);
+    yield* this.followLinks(actual);
     for (const { id, version } of this.machines.values()) {
       const active = actual.machines.activations.of(id);
-      if (active && active.activated.version !== version) yield* this.#trackAll(actual, id);
+      // A migration concerns every key, and must start from the state before the cluster has run its own.
+      if (active && active.activated.version !== version)
+        yield* visitAll(actual, id, (address) => this.#track(actual, address));
+    }
+  }
+
+  /** Mirrors the machines that the active releases link. Must follow each entry. Yields like {@link begin}. */
+  *followLinks(actual: EntityReplica): Generator<void> {
+    const { activations } = actual.machines;
+    // A split group has no links.
+    if (activations.revision === this.#revision || actual.features.ownership.hasNeighbours) return;
+    this.#revision = activations.revision;
+    const classes = activations.listed.map(({ machine: id }) => ({ id, table: activations.of(id)! }));
+    for (const { id, name } of this.#addLinkedMachines(classes)) {
+      const removalCount = countRemovals(actual, id);
+      if ((this.#mirrored.get(id) ?? removalCount) !== removalCount)
+        throw new DecoraftError(
+          'InvalidArgument',
+          `an operator has removed the linked machine ${name}; choose a later --from`,
+        );
+      if (this.#mirrored.has(id)) continue;
+      this.#shadow.adoptSemantics(actual);
+      if (activations.of(id)) yield* this.#mirror(actual, id);
+      this.#mirrored.set(id, removalCount);
+    }
+  }
+
+  *#mirror(actual: EntityReplica, machine: MachineId): Generator<void> {
+    if (!actual.entities.stores.has(machine)) return;
+    this.#assertNotOlder(actual, machine);
+    yield* visitAll(actual, machine, (address) => {
+      if (!this.#find(address)) this.#copy(actual, address, true);
+    });
+  }
+
+  /** @param isMirrored Whether other entities may read the copy. Without a candidate that runs, none does. */
+  #copy(actual: EntityReplica, address: Address, isMirrored: boolean): void {
+    const { key, machine } = address;
+    if (!isMirrored || key === undefined) this.#shadow.copy(actual, address);
+    else if (this.#options.releases) this.#shadow.mirror(actual, { machine, key });
+    else if (this.#isSelected(address)) this.#shadow.copy(actual, address);
+  }
+
+  /** The candidate needs all keys of a linked machine, also if the operator has only asked for some. */
+  #isSelected(address: Address): boolean {
+    const { keys, releases } = this.#options;
+    return (!!releases && this.#mirrored.has(address.machine)) || keys?.has(this.#getName(address)) !== false;
+  }
+
+  /** Continues from the actual state of a key. Returns whether it was tracked. */
+  #forget(actual: EntityReplica, address: Address): boolean {
+    if (this.#mirrored.has(address.machine)) this.#copy(actual, address, true);
+    return this.#tracked.delete(this.#getName(address));
+  }
+
+  /** Notes the other entities that a transaction has changed, in the cluster or in the candidate. */
+  #link(actual: EntityReplica, root: Address, { messages, nested }: Omit<Output, 'outcome'>): void {
+    const followed = [root, ...nested].filter(({ machine }) => this.machines.has(machine));
+    if (nested.length === 0 || followed.length === 0) return;
+    this.#links.link(followed.map((address) => this.#getName(address)));
+    // The entry that activates a link may already run a message that uses it.
+    const isComplete = [root, ...nested].every(({ machine }) => this.#mirrored.has(machine));
+    for (const address of followed) {
+      const tracked = this.#track(actual, address);
+      if (!tracked) continue;
+      if (!isComplete) tracked.gap = UNMIRRORED;
+      if (this.#options.releases || address === root) continue;
+      tracked.undoneCount += 1;
+      tracked.keepsTimers ||= messages.length > 0;
     }
   }
 
@@ -186,7 +287,7 @@ export class Candidate {
     const key = actual.entities.stores.has(call.machine) ? (command.args[0] as string) : undefined;
     const tracked = this.#find({ machine: call.machine, key });
     if (tracked?.part !== actual || !holds(actual, tracked)) return;
-    const sent = this.#change?.position === position ? this.#takeChange(tracked).timers.messages : [];
+    const sent = this.#change?.position === position ? this.#takeChange(tracked) : NO_EFFECTS;
     if (!this.#options.releases) {
       tracked.keepsTimers ||= position.cause === 'timer';
       return;
@@ -200,7 +301,7 @@ export class Candidate {
     const isStrayRetry = position.cause === 'message' && tracked.strayTimers?.has(identifyLetter(actual));
     const own = args && !isStrayRetry ? this.#shadow.run({ ...call, args }, position) : undefined;
     const { index } = position;
-    this.#compareMessages(tracked, { index, command }, sent, own?.messages ?? []);
+    this.#compareEffects(tracked, { index, command }, sent, own);
     if (!own || isSameOutcome(outcome, own.outcome)) return;
     const hasReceiver = position.cause === 'client' || actual.messages.running?.reply !== undefined;
     if (hasReceiver || own.outcome.kind === 'error')
@@ -222,7 +323,7 @@ export class Candidate {
     }
     const isCovered = repair.sinceMs >= this.#sinceMs && !this.#needsMigration(actual, repair.machine);
     const keepsCopy = isCovered && this.#compareKey(actual, tracked)?.remedy.kind === 'repair';
-    if (!keepsCopy) this.#tracked.delete(this.#getName(tracked));
+    if (!keepsCopy) this.#forget(actual, tracked);
     this.afterIntervention(actual, tracked, 'repaired it');
   }
 
@@ -234,18 +335,21 @@ export class Candidate {
 
   /** Drops the copy of an erased entity, so that no report or plan has its data. */
   afterErasure(actual: EntityReplica, address: Address): void {
-    if (this.#tracked.delete(this.#getName(address))) this.#track(actual, address);
+    if (this.machines.has(address.machine) && this.#forget(actual, address)) this.#track(actual, address);
   }
 
   /** Repeats the last change if it was not a command. Must be called after each entry. */
   flush(actual: EntityReplica): void {
-    const machine = this.#change?.machine;
-    const tracked = machine && this.#find({ machine: machine.id, key: machine.key });
+    const change = this.#change;
+    if (!change) return;
+    const address = { machine: change.machine.id, key: change.machine.key };
+    const tracked = this.#find(address);
     if (!tracked) {
       this.#change = undefined;
-      return;
+      return this.#link(actual, address, listEffects(change));
     }
-    const { invocation, position, timers } = this.#takeChange(tracked);
+    const effects = this.#takeChange(tracked);
+    const { invocation, position } = change;
     if (!this.#options.releases) return;
     const { cause, index, session } = position;
     const sessions = findHeader(this.#shadow.replica, tracked)?.sessions;
@@ -253,7 +357,7 @@ export class Candidate {
     const isUnknown = isSessionEnd && sessions?.includes(session) === false;
     const own = isUnknown ? undefined : this.#shadow.repeat(invocation, position);
     const place = { index, command: { name: invocation.method.where, args: [] } };
-    this.#compareMessages(tracked, place, timers.messages, own?.messages ?? []);
+    this.#compareEffects(tracked, place, effects, own);
     // Such as an operator's edit of a damaged value, which a repair must not undo unasked.
     if (own?.outcome.kind === 'error' && !isSessionEnd) {
       const succeeded = { kind: 'value', value: actual.codec.encode(undefined) } as const;
@@ -269,22 +373,12 @@ export class Candidate {
    * migration that the cluster has not run cannot continue afterwards.
    */
   *compare(actual: EntityReplica, keys?: ReadonlySet<string>): Iterable<KeyDifference | undefined> {
-    for (const name of keys ?? this.#tracked.keys()) {
+    const wanted = keys ?? this.#options.keys;
+    // Linked keys are only repaired together. Without a candidate, the operator must choose them all.
+    const names = wanted && this.#options.releases ? this.#links.expand(wanted) : wanted;
+    for (const name of names ?? this.#tracked.keys()) {
       const tracked = this.#findCurrent(actual, name);
       if (tracked?.part === actual && holds(actual, tracked)) yield this.#compareKey(actual, tracked);
-    }
-  }
-
-  /** A migration concerns every key, and must start from the state before the cluster has run its own. */
-  *#trackAll(actual: EntityReplica, machine: MachineId): Generator<void> {
-    const { keys } = actual.machines.getInstances(machine);
-    if (!keys) {
-      this.#track(actual, { machine, key: undefined });
-      return;
-    }
-    for (let page = keys.listKeys('', ''); page.length > 0; page = keys.listKeys('', page.at(-1)!)) {
-      for (const key of page) this.#track(actual, { machine, key });
-      yield;
     }
   }
 
@@ -311,16 +405,16 @@ export class Candidate {
     this.#shadow.adoptSemantics(actual);
     const name = this.#getName(address);
     const known = this.#findCurrent(actual, name);
-    if (known || this.#options.keys?.has(name) === false || !isValidKey(key)) return known;
+    if (known || !this.#isSelected(address) || !isValidKey(key)) return known;
     this.#assertNotOlder(actual, machine);
-    this.#shadow.copy(actual, address);
+    if (key === undefined || !this.#mirrored.has(machine)) this.#shadow.copy(actual, address);
     const tracked: Tracked = {
       machine,
       key,
       part: actual,
       exists: exists(actual, address),
       removalCount: countRemovals(actual, machine),
-      hasGap: false,
+      gap: undefined,
       index: 0,
       keepsTimers: false,
       outputs: [],
@@ -345,14 +439,16 @@ export class Candidate {
     throw new DecoraftError('SchemaMismatch', `${problem}; correct the source, and use --candidate ${name}`);
   }
 
-  #takeChange(tracked: Tracked): RunningCommand {
+  #takeChange(tracked: Tracked): Omit<Output, 'outcome'> {
     const change = this.#change!;
+    const effects = listEffects(change);
     this.#change = undefined;
     tracked.exists = !change.isDestroyed;
-    if (this.#options.releases) return change;
+    this.#link(tracked.part, tracked, effects);
+    if (this.#options.releases) return effects;
     tracked.undoneCount += 1;
-    tracked.keepsTimers ||= change.timers.messages.length > 0;
-    return change;
+    tracked.keepsTimers ||= effects.messages.length > 0;
+    return effects;
   }
 
   /** Returns the arguments of the copy's counterpart of the running timer; `undefined` if it has none. */
@@ -374,7 +470,7 @@ export class Candidate {
       if (!timer) return;
       shadow.takeTimer(tracked, timer);
       const call = { ...timer, machine: tracked.machine };
-      const { messages } = shadow.run(call, {
+      const output = shadow.run(call, {
         ...commands.entry,
         semantics: actual.semantics,
         time: timer.dueMs,
@@ -384,18 +480,26 @@ export class Candidate {
         session: undefined,
         principal: timer.principal,
       });
-      this.#compareMessages(tracked, { index, command: describeCall(shadow.replica, call) }, [], messages);
+      this.#compareEffects(
+        tracked,
+        { index, command: describeCall(shadow.replica, call) },
+        NO_EFFECTS,
+        output,
+      );
     }
     const problem = `the candidate fires more than ${MAX_TIMERS_IN_A_ROW} timers of ${this.#getName(tracked)} in a row`;
     throw new DecoraftError('ResourceExhausted', `${problem}; end that loop, or choose a later --from`);
   }
 
-  #compareMessages(
+  #compareEffects(
     tracked: Tracked,
     place: Pick<OutputDifference, 'command' | 'index'>,
-    sent: readonly NewMessage[],
-    own: readonly NewMessage[],
+    actualEffects: Omit<Output, 'outcome'>,
+    ownEffects = NO_EFFECTS,
   ): void {
+    const sent = actualEffects.messages;
+    const own = ownEffects.messages;
+    this.#link(tracked.part, tracked, ownEffects);
     if (sent.length + own.length === 0) return;
     const actual = subtract(sent, own, identifyMessage).map((one) => describeCall(tracked.part, one));
     const candidate = subtract(own, sent, identifyMessage).map((one) =>
@@ -404,6 +508,10 @@ export class Candidate {
     if (actual.length + candidate.length === 0) return;
     // A timer of the candidate may be about to send a message that the cluster has already sent.
     tracked.keepsTimers = true;
+    for (const address of [...actualEffects.nested, ...ownEffects.nested]) {
+      const other = this.#find(address);
+      if (other) other.keepsTimers = true;
+    }
     addOutput(tracked, { kind: 'messages', ...place, actual, candidate });
   }
 
@@ -431,10 +539,12 @@ export class Candidate {
     // A timer that waits in a mailbox would exist twice if it also returned to the record.
     const hasWaitingTimers = actual.messages.state.mailboxes.findTimers(tracked) !== undefined;
     const keepsTimers = after.kind === 'present' && (tracked.keepsTimers || hasWaitingTimers);
+    const linked = this.#links.list(this.#getName(tracked));
     const getRemedy = (): Remedy => {
       if (!hasOtherState && (keepsTimers || !hasOtherTimers)) return { kind: 'none' };
       if (key === undefined || !header) return { kind: 'impossible', reason: SINGLE };
-      if (tracked.hasGap) return { kind: 'impossible', reason: GAP };
+      const reason = tracked.gap ?? this.#findUnselectedLinks(linked);
+      if (reason !== undefined) return { kind: 'impossible', reason };
       const target = { ...header, timers: keepsTimers ? storedTimers : withOwners(ownTimers, actualTimers) };
       return findRemedy({
         actual,
@@ -460,7 +570,17 @@ export class Candidate {
       doubts: tracked.doubts,
       undoneCount,
       remedy,
+      linkedSet: linked.length > 1 ? linked[0] : undefined,
     };
+  }
+
+  /** A return to an earlier moment must not undo half of a transaction. */
+  #findUnselectedLinks(linked: readonly string[]): string | undefined {
+    const { keys, releases } = this.#options;
+    const missing = releases || !keys ? [] : linked.filter((name) => !keys.has(name));
+    if (missing.length === 0) return undefined;
+    const more = missing.length > MAX_NAMED_KEYS ? ` and ${missing.length - MAX_NAMED_KEYS} more` : '';
+    return `transactions have changed it together with ${missing.slice(0, MAX_NAMED_KEYS).join(', ')}${more}; add those to --keys`;
   }
 
   /** States of two versions cannot be compared, so the candidate first migrates that of the cluster. */
@@ -474,6 +594,23 @@ export class Candidate {
 const SINGLE =
   'it is a single machine; correct it with a command, through `decoraft call` or `decoraft call --internal`';
 const GAP = 'the source lacks its first changes after a split; correct it with a command';
+
+const UNMIRRORED =
+  'a transaction has changed it before the replay could copy its machine; choose another --from';
+
+/** Calls `visit` for each key of a machine, and yields after each page of them. */
+function* visitAll(
+  actual: EntityReplica,
+  machine: MachineId,
+  visit: (address: Address) => void,
+): Generator<void> {
+  const { keys } = actual.machines.getInstances(machine);
+  if (!keys) return void visit({ machine, key: undefined });
+  for (let page = keys.listKeys('', ''); page.length > 0; page = keys.listKeys('', page.at(-1)!)) {
+    for (const key of page) visit({ machine, key });
+    yield;
+  }
+}
 
 function holds({ features, machines }: EntityReplica, { key, machine }: Address): boolean {
   const { ownership } = features;
@@ -495,7 +632,7 @@ function exists({ machines }: EntityReplica, { key, machine }: Address): boolean
  */
 function moveTo(child: EntityReplica, tracked: Tracked): void {
   const { changedAt = 0 } = findHeader(child, tracked) ?? {};
-  tracked.hasGap ||= changedAt > tracked.part.appliedIndex || exists(child, tracked) !== tracked.exists;
+  if (changedAt > tracked.part.appliedIndex || exists(child, tracked) !== tracked.exists) tracked.gap = GAP;
   tracked.part = child;
 }
 

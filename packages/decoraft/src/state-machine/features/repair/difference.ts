@@ -1,6 +1,11 @@
 /** Compares two images of a key, and creates the repair that leads from the first to the second. */
 import { areEqualBytes, keyToBytes, NO_BYTES } from '../../../base/index.js';
-import { encodeProposal, type RepairProposal, type RowRepair } from '../../../protocol/index.js';
+import {
+  encodeProposal,
+  MAX_REPAIR_BYTES,
+  type RepairProposal,
+  type RowRepair,
+} from '../../../protocol/index.js';
 import { listFields } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { decodeState } from '../../state/decoder.js';
@@ -17,7 +22,6 @@ import {
 } from './image.js';
 
 /** Half of the default `maxMessageBytes`. */
-const MAX_REPAIR_BYTES = 8 * 2 ** 20;
 /** Stands for all fields of a class with its own `snapshot()`. */
 const SNAPSHOT = 'snapshot()';
 const NO_ROWS: Rows = new Map();

@@ -1,4 +1,9 @@
-import { DecoraftError, getErrorMessageWithoutCode, withoutQuotas } from '../../../base/index.js';
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  rethrowFault,
+  withoutQuotas,
+} from '../../../base/index.js';
 import {
   type Call,
   encodeOperationTable,
@@ -12,7 +17,7 @@ import {
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames, getFormerNames } from '../../api/renamed.js';
-import type { Invocation } from '../../replica/execution/running-command.js';
+import type { Invocation, RunningCommand } from '../../replica/execution/running-command.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import { constructAsRecorded, getArguments, getDefinition } from '../../replica/machines/definition.js';
@@ -24,6 +29,7 @@ import { Draft } from '../../replica/tables/draft.js';
 import { rewriteRows } from '../../replica/tables/rewrite.js';
 import { TableRows } from '../../replica/tables/table-rows.js';
 import { callRestoredHook, encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityTimer } from '../entities/record.js';
 import {
   type EntityReplica,
@@ -39,7 +45,19 @@ import {
 export interface Output {
   readonly outcome: Outcome;
   readonly messages: readonly NewMessage[];
+  /** The other entities that it has changed. */
+  readonly nested: readonly Address[];
 }
+
+/** Returns the effects of a command that has succeeded. */
+export function listEffects(command: RunningCommand): Omit<Output, 'outcome'> {
+  return {
+    messages: [command, ...command.nested].flatMap(({ timers }) => timers.messages),
+    nested: command.nested.map(({ machine: { id, key } }) => ({ machine: id, key })),
+  };
+}
+
+export const NO_EFFECTS: Omit<Output, 'outcome'> = { messages: [], nested: [] };
 
 /** Returns a new instance with the same arguments or options, for another replica. */
 export function cloneMachine(
@@ -94,6 +112,22 @@ export class Shadow {
     if (!record) return store.replace(key, undefined);
     const { header, state } = decodeRecord(record);
     store.replace(key, encodeRecord({ header: { ...header, timers: listTimers(actual, address) }, state }));
+  }
+
+  /** Like {@link copy}, and also updates the index entries of the entity, because no background work runs here. */
+  mirror(actual: EntityReplica, address: Address & { readonly key: string }): void {
+    const { key, machine } = address;
+    const store = this.replica.entities.stores.get(machine)!;
+    this.copy(actual, address);
+    const record = store.readRecord(key);
+    const stored = record && decodeRecord(record);
+    if (!stored || store.indexer.isCurrent(stored.header.entries)) return;
+    const call = { machine: store.machine, method: `an index of ${store.machine.name}`, key };
+    const entries = this.replica.calls.runLocal(call, () =>
+      store.indexer.rebuild(stored.header.entries, tryCopy(store, key)),
+    );
+    store.replace(key, encodeRecord({ ...stored, header: { ...stored.header, entries } }));
+    this.replica.effects.reset();
   }
 
   read(address: Address): Image {
@@ -164,8 +198,8 @@ export class Shadow {
 
   #collect(machine: MachineId, position: CommandPosition, getInvocation: () => Invocation): Output {
     const { codec, commands, effects } = this.replica;
-    let messages: readonly NewMessage[] = [];
-    commands.afterChange = (change) => void (messages = change.timers.messages);
+    let output = NO_EFFECTS;
+    commands.afterChange = (change) => void (output = listEffects(change));
     // The cluster has checked the quotas. The usage in this replica is another one.
     const principal = withoutQuotas(position.principal);
     try {
@@ -173,11 +207,11 @@ export class Shadow {
       if (failure !== undefined) throw new DecoraftError('Internal', failure);
       const transaction = commands.createTransaction({ ...position, principal, ordinals: { next: 0 } });
       const result = commands.execute(getInvocation(), transaction);
-      return { outcome: { kind: 'value', value: result }, messages };
+      return { outcome: { kind: 'value', value: result }, ...output };
     } catch (thrown) {
-      return { outcome: toErrorOutcome(codec, thrown), messages: [] };
+      return { outcome: toErrorOutcome(codec, thrown), ...NO_EFFECTS };
     } finally {
-      if (messages.length > 0) this.replica.messages.reset();
+      if (output.messages.length > 0) this.replica.messages.reset();
       effects.reset();
     }
   }
@@ -246,5 +280,15 @@ export class Shadow {
       for (const name of machine.tables) rewriteRows(new TableRows(draft, name), Infinity, () => undefined);
     });
     draft.save();
+  }
+}
+
+/** Returns `undefined` if the entity cannot wake. That fails again when it is read, which reports it. */
+function tryCopy(store: EntityStore, key: string): RegisteredMachine | undefined {
+  try {
+    return store.copy(key);
+  } catch {
+    rethrowFault();
+    return undefined;
   }
 }
