@@ -15,7 +15,6 @@ interface ChangeOptions {
   readonly entity: Entity;
   readonly invocation: Invocation;
   readonly transaction: NewTransaction;
-  /** Called before the record changes. */
   readonly beforeCommit?: () => void;
 }
 
@@ -23,6 +22,7 @@ interface ChangeOptions {
 export class EntityChange implements Participant {
   readonly machine: RegisteredMachine;
   readonly isRebuildable: boolean;
+  readonly beforeCommit: (() => void) | undefined;
   readonly #options: ChangeOptions;
   readonly #store: EntityStore;
   readonly #entity: Entity;
@@ -48,6 +48,7 @@ export class EntityChange implements Participant {
     const session =
       machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
     this.machine = machine;
+    this.beforeCommit = options.beforeCommit;
     this.#options = options;
     this.#store = store;
     this.#entity = entity;
@@ -123,7 +124,6 @@ export class EntityChange implements Participant {
   commit({ invocation, isDestroyed, newOwner }: RunningCommand, log: UndoLog | undefined): void {
     const entity = this.#entity;
     const { header } = entity;
-    this.#options.beforeCommit?.();
     const hasKnownWrites = entity.exists && !isDestroyed && !entity.hasHooks;
     this.#options.core.live
       .find(this.machine.id)

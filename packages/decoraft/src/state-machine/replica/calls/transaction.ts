@@ -171,6 +171,7 @@ export class Transaction implements VerifiedTransaction {
     const digest = this.#group.calls.digest.running;
     this.#meter?.commit(first.command);
     for (const { command, fields, participant } of changes) {
+      participant.beforeCommit?.();
       this.#storeOutput(command);
       if (digest) command.addOutputTo(digest);
       participant.commit?.(command, fields.log);

@@ -23,6 +23,8 @@ export interface Participant {
   checkConstraints?(changes: readonly { readonly participant: Participant }[]): void;
   /** Checks the final fields. It may only throw if {@link rollBack} restores them, or if it has restored them itself. */
   prepare?(command: RunningCommand): void;
+  /** Precedes the storing of rows and timers. */
+  readonly beforeCommit?: (() => void) | undefined;
   /** @param log Has the changes of the fields, unless the command has run without an undo log. */
   commit?(command: RunningCommand, log: UndoLog | undefined): void;
   rollBack?(): void;

@@ -1,0 +1,82 @@
+import type { Principal, StateMachine } from 'decoraft';
+import type { LoggedPrincipal } from 'decoraft/internal/base';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  type Outcome,
+  type Proposal,
+  type SessionId,
+} from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { type LogEntry, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { createCall } from '../split/group-log.js';
+import { Member, Office, Purse, Sheet, Team } from './generated/operations.js';
+
+export const createEntities = () => ({
+  purses: entities(Purse),
+  members: entities(Member),
+  teams: entities(Team),
+  sheets: entities(Sheet),
+});
+
+export const createOffice = () => ({ office: new Office(), ...createEntities() });
+
+export const toUser = (id: string): Principal => ({ id, roles: [] });
+
+export function createReplica(machines: Record<string, StateMachine>, options: ReplicaOptions = {}): Replica {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
+  for (const [name, machine] of Object.entries(machines)) replica.register(name, machine);
+  return replica;
+}
+
+/** Returns the result, or the code of the error. */
+export const unwrap = (outcome: Outcome): unknown =>
+  outcome.kind === 'value' ? decodeValue(outcome.value) : outcome.code;
+
+/** @param target `machine.method` */
+export function toCall(target: string, args: readonly unknown[]) {
+  const [machine = '', method = ''] = target.split('.');
+  return createCall(method, args, machineId(machine));
+}
+
+/** One log, which several replicas apply. The first one gives the results. */
+export class SharedLog {
+  readonly replicas: readonly Replica[];
+  readonly session: SessionId;
+  /** Called before each replica applies an entry. */
+  beforeApply: ((replica: Replica, entry: LogEntry) => void) | undefined;
+  readonly #principal: LoggedPrincipal | undefined;
+  #sequence = 0;
+
+  constructor(replicas: readonly Replica[], principal?: LoggedPrincipal) {
+    this.replicas = replicas;
+    this.#principal = principal;
+    this.append(this.replica.upgrades.createFirstProposal());
+    this.session = this.append({ kind: 'open-session', timeoutMs: 60_000 }).index as SessionId;
+  }
+
+  get replica(): Replica {
+    return this.replicas[0]!;
+  }
+
+  call(target: string, ...args: readonly unknown[]): unknown {
+    const origin = { session: this.session, acknowledged: this.#sequence, sequence: ++this.#sequence };
+    return unwrap(this.append({ kind: 'command', origin, calls: [toCall(target, args)] }).outcome);
+  }
+
+  query(target: string, ...args: readonly unknown[]): unknown {
+    return unwrap(this.replica.query(toCall(target, args)));
+  }
+
+  append(proposal: Proposal) {
+    const data = encodeTimestampedProposal(1_000, encodeProposal(proposal), this.#principal);
+    const entry = { index: this.replica.appliedIndex + 1, term: 1, data };
+    const results = this.replicas.map((replica) => {
+      this.beforeApply?.(replica, entry);
+      return replica.apply(entry);
+    });
+    return results[0]!;
+  }
+}
