@@ -1,5 +1,5 @@
 /** MessagePack through msgpackr, for the values that `values.ts` has prepared. */
-import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
+import { addExtension, clearSource, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
 import { validateEncodedValue } from './msgpack-validation.js';
 
@@ -14,6 +14,8 @@ export function pack(prepared: unknown): Uint8Array {
 
 export function unpack(bytes: Uint8Array): unknown {
   const markedTexts = validateEncodedValue(bytes);
+  // A time limit may have ended the user's code within an earlier call, which msgpackr would try to resume.
+  clearSource();
   if (markedTexts) return unpackr.unpack(protectMarks(bytes, markedTexts));
   if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
   scratch.set(bytes);
