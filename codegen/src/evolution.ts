@@ -55,7 +55,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       const tsconfig = getTsconfig(model);
       return [
         planBuild(
-          { ...now, model, links: hashLinks(model.code.links, known) },
+          { ...now, model, links: hashLinks(model.code.links, known, root) },
           {
             root,
             previous,

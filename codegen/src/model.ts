@@ -117,7 +117,7 @@ export interface CodeModel {
    */
   readonly defers: readonly string[];
   /** The operations that it calls with `ref`. The method is `*` if the code passes the result of `ref` on. */
-  readonly links: readonly Omit<Link, 'hash'>[];
+  readonly links: readonly LinkModel[];
   readonly misuses: readonly Misuse[];
   /** Empty unless it is a workflow. May contain duplicates. */
   readonly serviceUses: readonly ServiceUse[];
@@ -128,6 +128,11 @@ export interface CodeModel {
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];
+}
+
+export interface LinkModel extends Omit<Link, 'hash'> {
+  /** The absolute path of the receiver's file. Classes in different files may have the same name. */
+  readonly receiverPath?: string | undefined;
 }
 
 /** Code that compiles, but cannot work as its author expects. */

@@ -7,13 +7,22 @@ import {
   toLinkPart,
   UNKNOWN_LINK,
 } from 'decoraft/internal/protocol';
+import { join } from 'node:path/posix';
 import type { LockedClass } from '../lock/lock.js';
-import type { CodeModel } from '../model.js';
+import type { LinkModel } from '../model.js';
 
-/** @param classes All that the project has. A receiver may lack there, for example if it is a base class. */
-export function hashLinks(links: CodeModel['links'], classes: readonly LockedClass[]): Fingerprint {
+/**
+ * @param classes All that the project has. A receiver may lack there, for example if it is a base class.
+ * @param root The folder that their paths start from.
+ */
+export function hashLinks(
+  links: readonly LinkModel[],
+  classes: readonly LockedClass[],
+  root: string,
+): Fingerprint {
   const parts = links.flatMap((link): (readonly [string, string])[] => {
-    const receiver = classes.find(({ kind, name }) => kind === 'machine' && name === link.receiver);
+    const namesakes = classes.filter(({ kind, name }) => kind === 'machine' && name === link.receiver);
+    const receiver = namesakes.find(({ source }) => join(root, source) === link.receiverPath) ?? namesakes[0];
     const isCalled = ({ id, kind }: Pick<Operation, 'id'> & { readonly kind: string }): boolean =>
       link.method === UNKNOWN_LINK ? kind !== 'sub' : id === operationId(link.method);
     const operations = receiver?.operations.filter(isCalled) ?? [];

@@ -17,6 +17,7 @@ import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
 import {
   type CodeModel,
+  type LinkModel,
   getFirstName,
   isIndexMember,
   type MachineModel,
@@ -219,7 +220,7 @@ function closeClass(members: Members, graph: Graph): Closure {
 
 /** Returns each link once. It is logged if any code that can affect the state makes the call. */
 function listLinks(logged: readonly Unit[], all: readonly Unit[]): CodeModel['links'] {
-  const links = new Map<string, CodeModel['links'][number]>();
+  const links = new Map<string, LinkModel>();
   for (const unit of [...all, ...logged])
     for (const link of unit.links)
       links.set(`${link.receiver}.${link.method}`, { ...link, isLogged: logged.includes(unit) });
