@@ -27,8 +27,6 @@ function getStatus(error: DecoraftError): number {
 
 export function formatProblem(error: DecoraftError): string {
   const { code, mayHaveHappened, nextStep } = error;
-  const thrown = ['message', 'code', 'data'].map((name) => [name, getDetail(error, name)]);
-  const quota = getDetail(error, 'quota');
   return toJson({
     type: `urn:decoraft:error:${code}`,
     title: code,
@@ -37,10 +35,18 @@ export function formatProblem(error: DecoraftError): string {
     code,
     nextStep,
     mayHaveHappened,
-    // All other data is for Decoraft's own client.
-    data: code === 'CommandRejected' ? Object.fromEntries(thrown) : quota && { quota },
+    data: selectData(error),
     issues: error.issues,
   });
+}
+
+/** All other data is for Decoraft's own client. */
+function selectData(error: DecoraftError): unknown {
+  const pick = (...names: string[]) =>
+    Object.fromEntries(names.map((name) => [name, getDetail(error, name)]));
+  if (error.code === 'CommandRejected') return pick('message', 'code', 'data');
+  if (error.code === 'AlreadyExists') return pick('indexName');
+  return getDetail(error, 'quota') && pick('quota');
 }
 
 export function toProblemResponse(error: DecoraftError): ApiResponse & { readonly body: string } {
