@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { Account } from '../entities/generated/operations.js';
 import { createRequest, EventReader, STREAM } from '../http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
+import { collect } from '../support/streams.js';
 import { ClubClient } from './generated/club.client.js';
 import { InvitationsClient } from './generated/invitations.client.js';
 import { Club, Invitations, Pouch } from './generated/operations.js';
@@ -50,16 +51,6 @@ async function signIn(id: string, ...roles: string[]) {
         }),
       ),
   };
-}
-
-/** Returns a list that receives the values of a stream, and then the code of its error. */
-function collect(stream: AsyncIterable<unknown>): readonly unknown[] {
-  const seen: unknown[] = [];
-  const read = async (): Promise<void> => {
-    for await (const value of stream) seen.push(value);
-  };
-  read().catch(({ code }) => seen.push(code));
-  return seen;
 }
 
 describe('an entity with an owner', () => {

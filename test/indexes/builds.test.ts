@@ -1,6 +1,6 @@
 import { derived, table } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
-import { mergePages, type PartPage } from 'decoraft/internal/protocol';
+import { mergePages, type PartPage, UNIQUE_PART } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../entities/entity-log.js';
@@ -39,6 +39,23 @@ class ScoreLog extends EntityLog {
 }
 
 describe('an index', () => {
+  it('lists the duplicates from before it became unique, until they are resolved', () => {
+    class Unique extends Ranked {}
+    defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+    const log = new ScoreLog(Unique, Score, 3);
+    log.deploy(Ranked);
+    log.call('add', 'twin', 2);
+    log.deploy(Unique);
+    log.sweep();
+    expect(log.replica.indexes.describeProblems()).toEqual([
+      expect.stringMatching(/share keys: \(.*s2.*twin.*\)/),
+    ]);
+    expect(log.call('add', 'third', 2)).toContain('already taken');
+    expect(log.call('add', 'twin', 0)).toBeUndefined();
+    log.call('add', 'twin', 10);
+    expect(log.replica.indexes.describeProblems()).toEqual([]);
+  });
+
   it('responds only when it is built, also after a second release in between', () => {
     const log = new ScoreLog(Inverted, Score, 125);
     log.deploy(Ranked);

@@ -18,7 +18,9 @@ describe('an index over entities', () => {
   it('refuses a unique key that another entity has, without naming that entity', () => {
     const { members } = openMembers();
     expect(() => members.get('bob').rename('Ada')).toThrow(taken('byName'));
-    expect(() => members.get('new').rename('Ada')).toThrow(/^AlreadyExists: members.byName: this value is already taken; choose another one$/);
+    expect(() => members.get('new').rename('Ada')).toThrow(
+      /^AlreadyExists: members.byName: this value is already taken; choose another one$/,
+    );
     expect([members.get('bob').card().name, members.keys()]).toEqual(['Bob', ['bob', 'secret key']]);
   });
 

@@ -12,6 +12,7 @@ import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
+import { NESTED_CALLS } from './list/nested-calls.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
@@ -42,6 +43,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ACCEPTED_WORK,
   ...USERS,
   ...INDEXES,
+  ...NESTED_CALLS,
   ...WORKFLOWS,
   ...SECRETS,
   ...SEMANTICS,

@@ -159,5 +159,7 @@ describe('the access of a receiver', () => {
 });
 
 it('ref() names the places in which it works', () => {
-  expect(() => ref(Purse, 'purses', 'ada').balance()).toThrow('only works in a command, a query or an access rule');
+  expect(() => ref(Purse, 'purses', 'ada').balance()).toThrow(
+    'only works in a command, a query or an access rule',
+  );
 });

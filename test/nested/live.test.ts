@@ -12,7 +12,11 @@ class WatchedLog extends SharedLog {
     const principal = user === undefined ? undefined : toUser(user);
     const checkAccess = principal && (Object.assign(() => principal, { principal }) as CheckAccess);
     const watched = { isOutdated: false, value: undefined as unknown };
-    const { outcome } = this.replica.watch(toCall(target, args), () => (watched.isOutdated = true), checkAccess);
+    const { outcome } = this.replica.watch(
+      toCall(target, args),
+      () => (watched.isOutdated = true),
+      checkAccess,
+    );
     watched.value = unwrap(outcome);
     return watched;
   }
@@ -53,7 +57,7 @@ describe('a live join', () => {
     expect(sum.isOutdated).toBe(true);
   });
 
-  it('is one of 1,000, of which a write only affects those that have read it', () => {
+  it('is one of 1,000, of which a write only affects those that have read it', { tags: 'slow' }, () => {
     const log = new WatchedLog();
     for (let at = 0; at < 1_000; at++) log.call('members.learn', `member ${at}`, [`skill ${at}`]);
     const joins = Array.from({ length: 1_000 }, (_, at) => log.watch('office.experts', [`skill ${at}`]));
@@ -83,13 +87,20 @@ describe('a live join', () => {
   });
 });
 
-it('the removal of a member ends her live queries of 500 sheets at once', () => {
+it('the removal of a member ends her live queries of 500 sheets at once', { tags: 'slow' }, () => {
   const log = new WatchedLog();
-  const watchAll = (user: string) => Array.from({ length: 500 }, (_, at) => log.watch('sheets.read', [`red/${at}`], user));
-  for (const [team, user] of [['red', 'ada'], ['blue', 'ada']]) log.call('teams.setMember', team, user, true);
+  const watchAll = (user: string) =>
+    Array.from({ length: 500 }, (_, at) => log.watch('sheets.read', [`red/${at}`], user));
+  for (const [team, user] of [
+    ['red', 'ada'],
+    ['blue', 'ada'],
+  ])
+    log.call('teams.setMember', team, user, true);
   const queries = watchAll('ada');
   log.call('teams.setMember', 'blue', 'ada', false);
-  expect(new Set(queries.map(({ isOutdated, value }) => `${isOutdated} ${String(value)}`))).toEqual(new Set(['false ']));
+  expect(new Set(queries.map(({ isOutdated, value }) => `${isOutdated} ${String(value)}`))).toEqual(
+    new Set(['false ']),
+  );
   log.call('teams.setMember', 'red', 'ada', false);
   expect(queries.every(({ isOutdated }) => isOutdated)).toBe(true);
   expect(new Set(watchAll('ada').map(({ value }) => value))).toEqual(new Set(['PermissionDenied']));

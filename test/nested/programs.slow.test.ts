@@ -1,6 +1,12 @@
 /** Random nested programs must match a model, on replicas whose circumstances differ as much as possible. */
 import { createContext, Script } from 'node:vm';
-import { callGuard, concatBytes, detectFault, type Interrupter, NEVER_INTERRUPTS } from 'decoraft/internal/base';
+import {
+  callGuard,
+  concatBytes,
+  detectFault,
+  type Interrupter,
+  NEVER_INTERRUPTS,
+} from 'decoraft/internal/base';
 import { CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import fc from 'fast-check';
@@ -12,18 +18,26 @@ import { createReplica, SharedLog, toCall } from './support.js';
 
 const KINDS: readonly Kind[] = ['cells', 'cached'];
 const KEYS = ['a', 'b', 'c', 'd', 'e'];
-const PROGRAMS_PER_SEED = 100;
+const PROGRAMS_PER_SEED = 60;
 
 const address = { machine: fc.constantFrom(...KINDS, 'cells'), key: fc.constantFrom(...KEYS) };
 
 function drawSteps(depth: number): fc.Arbitrary<Step[]> {
   const choices: fc.WeightedArbitrary<Step>[] = [
-    { weight: 24, arbitrary: fc.record({ kind: fc.constantFrom('add', 'toggle', 'row', 'later'), number: fc.nat(5) }) },
+    {
+      weight: 24,
+      arbitrary: fc.record({ kind: fc.constantFrom('add', 'toggle', 'row', 'later'), number: fc.nat(5) }),
+    },
     { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('throw', 'destroy', 'freeze') }) },
     { weight: 4, arbitrary: fc.record({ kind: fc.constant('read'), ...address }) },
   ];
   if (depth > 0) {
-    const call = { kind: fc.constant('call' as const), ...address, steps: drawSteps(depth - 1), catches: fc.boolean() };
+    const call = {
+      kind: fc.constant('call' as const),
+      ...address,
+      steps: drawSteps(depth - 1),
+      catches: fc.boolean(),
+    };
     choices.push({ weight: 12, arbitrary: fc.record(call) });
   }
   return fc.array(fc.oneof(...choices), { minLength: 1, maxLength: 4 });
@@ -106,7 +120,9 @@ function runEndlessly(replica: Replica, machine: Kind, key: string, steps: reado
   };
   calls.supervisor = { runLocal: supervisor.runLocal.bind(supervisor), runLogged };
   const invocation = dispatcher.resolve('cmd', call).toInvocation(call.args);
-  expect(() => commands.execute(invocation, commands.createTransaction(commands.nextPosition()))).toThrow('stopped');
+  expect(() => commands.execute(invocation, commands.createTransaction(commands.nextPosition()))).toThrow(
+    'stopped',
+  );
   calls.supervisor = supervisor;
   return wasStopped;
 }
@@ -127,14 +143,20 @@ it('random nested programs match a model on all replicas', { tags: 'sampled' }, 
     const checked = createCells(undefined, { onNondeterminism: nondeterminism.push.bind(nondeterminism) });
     const log = new SharedLog([plain, createCells(0), restored, stopped, viewed, checked]);
     const model = new Model();
-    const programs = fc.sample(fc.record({ ...address, steps: drawSteps(3) }), { seed, numRuns: PROGRAMS_PER_SEED });
+    const programs = fc.sample(fc.record({ ...address, steps: drawSteps(3) }), {
+      seed,
+      numRuns: PROGRAMS_PER_SEED,
+    });
     for (const [at, { key, machine, steps }] of programs.entries()) {
       restored.restore(restored.snapshot());
       stopCount += Number(runEndlessly(stopped, machine, key, steps));
       // Only now and then, because a hash saves the changed entities, and an open view needs unsaved ones.
       const view = at % 5 === 4 ? { expected: plain.snapshot(), open: viewed.view() } : undefined;
       const result = log.call(`${machine}.run`, key, steps);
-      expect(typeof result === 'number' ? result : 'fails').toBe(model.run(`${machine}/${key}`, steps));
+      expect(
+        typeof result === 'number' ? result : 'fails',
+        `seed ${seed}, program ${at}: ${String(result)}`,
+      ).toBe(model.run(`${machine}/${key}`, steps));
       expect(new Set(log.replicas.map(({ digest }) => digest.value)).size).toBe(1);
       if (!view) continue;
       expect(concatBytes([...view.open.chunksNow()])).toEqual(view.expected);

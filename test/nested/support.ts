@@ -49,11 +49,13 @@ export class SharedLog {
   beforeApply: ((replica: Replica, entry: LogEntry) => void) | undefined;
   readonly #principal: LoggedPrincipal | undefined;
   #sequence = 0;
+  #timeMs = 1_000;
 
-  constructor(replicas: readonly Replica[], principal?: LoggedPrincipal) {
+  /** @param firstLeader Its releases become active. */
+  constructor(replicas: readonly Replica[], principal?: LoggedPrincipal, firstLeader = replicas[0]!) {
     this.replicas = replicas;
     this.#principal = principal;
-    this.append(this.replica.upgrades.createFirstProposal());
+    this.append(firstLeader.upgrades.createFirstProposal());
     this.session = this.append({ kind: 'open-session', timeoutMs: 60_000 }).index as SessionId;
   }
 
@@ -70,8 +72,16 @@ export class SharedLog {
     return unwrap(this.replica.query(toCall(target, args)));
   }
 
+  /** Lets ten seconds pass, in which timers and their retries run. */
+  settle(): void {
+    for (let left = 10; left > 0; left--) {
+      this.#timeMs += 1_000;
+      this.append({ kind: 'advance-time' });
+    }
+  }
+
   append(proposal: Proposal) {
-    const data = encodeTimestampedProposal(1_000, encodeProposal(proposal), this.#principal);
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), this.#principal);
     const entry = { index: this.replica.appliedIndex + 1, term: 1, data };
     const results = this.replicas.map((replica) => {
       this.beforeApply?.(replica, entry);

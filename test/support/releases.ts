@@ -2,6 +2,7 @@
 import {
   type Code,
   encodeOperationTable,
+  type Fingerprint,
   INDEX_PART,
   isIndex,
   isWorkflow,
@@ -19,10 +20,14 @@ import {
 
 type Class = ReturnType<Release['load']>;
 
-/** Makes `type` the release after `older`, or the first. Its name stands for its code, apart from indexes. */
-export function defineRelease(type: Class, older?: Class): void {
+/**
+ * Makes `type` the release after `older`, or the first. Its name stands for its code, apart from indexes.
+ *
+ * @param parts Further parts of its fingerprint.
+ */
+export function defineRelease(type: Class, older?: Class, parts?: Fingerprint): void {
   const { code, version = 1 } = older ? getDefinition(older).table : {};
-  define(type, older, version, code?.migrations ?? []);
+  define(type, older, version, code?.migrations ?? [], parts);
 }
 
 /** Makes `type` the version after `older`. Its `migrate()` runs, if it has one. */
@@ -59,6 +64,7 @@ function define(
   older: Class | undefined,
   version: number,
   migrations: readonly Migration[],
+  parts?: Fingerprint,
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
   const releases = older
@@ -74,6 +80,7 @@ function define(
       hooks: type.name,
       ...(isWorkflow(table) && { 'command start': type.name }),
       ...Object.fromEntries(indexes),
+      ...parts,
     },
     migrations,
   };

@@ -47,6 +47,10 @@ class Repaired extends InCents {
   static override readonly migrateRows = { cents: (price: number) => 100 * price };
 }
 
+class Unique extends Scripted {
+  prices = table<number, number, 'once'>({ indexes: { once: { key: (price) => price, unique: true } } });
+}
+
 class Emptied extends Scripted {
   prices = table<number, number>();
 }
@@ -54,6 +58,7 @@ class Emptied extends Scripted {
 define(InHeap);
 defineMigration(define(OnDisk, 'prices'), InHeap);
 defineMigration(define(Indexed, 'prices'), OnDisk);
+defineMigration(define(Unique, 'prices'), OnDisk);
 defineMigration(define(Emptied, 'prices'), OnDisk, { dropped: ['prices'] });
 for (const type of [InCents, Repaired])
   defineMigration(define(type, 'cents'), OnDisk, { renamed: { prices: 'cents' } });
@@ -91,6 +96,16 @@ describe.each([
     log.activate();
     return log;
   }
+
+  it('a new unique index reports the duplicates, and takes no further one', () => {
+    const log = new TableLog<Any>(host(OnDisk));
+    log.run(({ prices }) => [1, 2].forEach((key) => prices.set(key, 5)));
+    log.restart(host(Unique));
+    const effects = [log.activate(), ...log.settle()].flatMap((applied) => applied.effects);
+    expect(effects).toContainEqual(expect.objectContaining({ kind: 'row-failed', code: 'AlreadyExists' }));
+    expect(log.read(({ prices }) => prices.size)).toBe(2);
+    expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');
+  });
 
   it.each(['command', 'sweep'])('a Map moves into a table, across a later migration, by a %s', (cause) => {
     const log = upgrade(InHeap, InCents, 3);

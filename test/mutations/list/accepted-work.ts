@@ -53,7 +53,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'ledger: single machines are not charged',
     test: 'test/security/ledger.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
-    find: 'this.#meter?.commit(command);',
+    find: 'this.#meter?.commit(first.command);',
     replace: '',
   },
   {

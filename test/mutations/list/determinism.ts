@@ -41,7 +41,7 @@ export const DETERMINISM: readonly Mutation[] = [
     name: 'a release uses the time zone of its process',
     test: 'test/releases/realm.slow.test.ts',
     file: 'packages/decoraft/src/state-machine/realm/prototypes.ts',
-    find: '  write(replacements);',
+    find: '  (hasMethods ? writeConstructors : write)(replacements);',
     replace: '',
   },
   {

@@ -53,8 +53,8 @@ export const ERASURES: readonly Mutation[] = [
     name: 'attribution: a step has the rights of its payer',
     test: TIMERS,
     file: `${SOURCES}/state-machine/features/access/entity-access.ts`,
-    find: 'method, copyPrincipal(user))',
-    replace: 'method, user)',
+    find: 'method, copyPrincipal(user), rules)',
+    replace: 'method, user, rules)',
   },
   {
     name: 'attribution: a message loses its owner between parts',

@@ -13,8 +13,8 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a page includes entities that have moved',
     test: 'test/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/indexes/index-rows.ts',
-    find: 'if (this.#ownership.holds(entity))',
-    replace: 'if (entity)',
+    find: 'if (this.#ownership.holds(entity) && !isOutdated)',
+    replace: 'if (!isOutdated)',
   },
   {
     name: 'indexes: a page continues beyond the end that a part has read',

@@ -45,8 +45,8 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'a repair ignores an intervention',
     file: 'packages/cli/src/history/repair/group-repair.ts',
-    find: 'if (doubtIndex !== undefined) {',
-    replace: 'if (doubtIndex === -1) {',
+    find: 'if (doubtIndex === undefined) return undefined;',
+    replace: 'if (doubtIndex !== -1) return undefined;',
     test: 'test/repairs/command-line.slow.test.ts',
     title: 'lists the victims',
   },

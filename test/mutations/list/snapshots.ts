@@ -133,8 +133,8 @@ export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'a command does not test the own snapshot',
     file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
-    find: 'ownSnapshots.verify(machine);',
-    replace: 'void ownSnapshots;',
+    find: 'ownSnapshots.verify(this.machine)',
+    replace: 'void ownSnapshots',
     test: 'test/releases/own-snapshot.slow.test.ts',
     title: 'refuses a command',
   },

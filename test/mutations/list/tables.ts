@@ -6,9 +6,10 @@ const FOLDER = 'packages/decoraft/src/state-machine/replica/tables';
 export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
-    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
-    find: 'const tables = group.tables.open(',
-    replace: 'const tables = this.#command?.tables ?? group.tables.open(',
+    file: 'packages/decoraft/src/state-machine/replica/calls/attempt.ts',
+    find: 'const tables = group.tables.open(participant.machine, obstacles, totals);',
+    replace:
+      'const tables = (obstacles.tables ??= group.tables.open(participant.machine, obstacles, totals));',
     test: 'test/tables/tables.test.ts',
   },
   {
@@ -90,9 +91,9 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: rows count towards no quota',
-    file: 'packages/decoraft/src/state-machine/features/entities/entity-change.ts',
-    find: 'this.#entries, tables?.bytes',
-    replace: 'this.#entries, tables && 0',
+    file: 'packages/decoraft/src/state-machine/features/entities/meter.ts',
+    find: 'weighEntries(entity.key, entries) + (tables?.bytes ?? 0);',
+    replace: 'weighEntries(entity.key, entries);',
     test: 'test/tables/tables.test.ts',
   },
   {

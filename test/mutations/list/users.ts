@@ -108,15 +108,15 @@ export const USERS: readonly Mutation[] = [
     name: 'a subscriber keeps its stream when it loses access',
     test,
     file: `${CALLS}/run-command.ts`,
-    find: 'guard.changed(command.machine);',
+    find: 'guard!.changed(changed.machine);',
     replace: '',
   },
   {
     name: 'users share a live result that depends on the caller',
     test,
     file: 'packages/decoraft/src/state-machine/replica/execution/live-queries.ts',
-    find: 'call.caller.wasRead ? getOwnId() : id',
-    replace: 'id',
+    find: 'call.caller.wasRead ? getOwnId() : sharedId',
+    replace: 'sharedId',
   },
   {
     name: 'a provider grants the roles of the cluster',

@@ -27,11 +27,11 @@ type CommandRecord = { key: string; name: string; args: string; principal: strin
   index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
   result: string }
 type EditableValue = { path: string[]; key: string | undefined; type: string; json: string }
-type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" | "Corrupted" |
-  "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" | "InvalidArgument" |
-  "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
-  "PermissionDenied" | "ResourceExhausted" | "ResultTooLarge" | "SchemaMismatch" | "SessionExpired" |
-  "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
+type ErrorCode = "AlreadyExists" | "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" |
+  "Corrupted" | "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" |
+  "InvalidArgument" | "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" |
+  "Overloaded" | "PermissionDenied" | "ResourceExhausted" | "ResultTooLarge" | "SchemaMismatch" |
+  "SessionExpired" | "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
 type FaultReport = { session?: number | undefined; args: string; method: string; user?: string | undefined;
   key?: string | undefined; argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number;
   hadShortLimit?: boolean; stack: string; hasEndedProcess?: boolean }
