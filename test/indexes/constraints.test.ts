@@ -4,7 +4,8 @@ import { Office } from '../nested/generated/operations.js';
 import { createEntities } from '../nested/support.js';
 import { GuestList } from './generated/operations.js';
 
-const taken = (index: string) => expect.objectContaining({ code: 'AlreadyExists', data: { index } });
+const taken = (index: string) =>
+  expect.objectContaining({ code: 'AlreadyExists', data: { indexName: index } });
 
 describe('an index over entities', () => {
   function openMembers() {

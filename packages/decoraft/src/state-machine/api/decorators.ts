@@ -74,7 +74,7 @@ export type SubscriptionOptions = OperationOptions;
 export interface IndexConstraints {
   /**
    * If true, no two entities or rows may have the same key. A command that would take the key of another fails with
-   * `AlreadyExists`, whose `data.index` is the name of the index. While such an index is being built, commands that
+   * `AlreadyExists`, whose `data.indexName` names the index. While such an index is being built, commands that
    * add a key fail with `Unavailable`. Duplicates from before stay, and are reported.
    */
   readonly unique?: boolean;

@@ -6,7 +6,9 @@ import { encodeKey, encodePrefix } from '../../rows/index.js';
 export class UniqueViolation extends DecoraftError {
   /** @param place The index with its machine or table, as in `users.byEmail`. */
   constructor(place: string, index: string) {
-    super('AlreadyExists', `${place}: this value is already taken; choose another one`, { data: { index } });
+    super('AlreadyExists', `${place}: this value is already taken; choose another one`, {
+      data: { indexName: index },
+    });
   }
 }
 
