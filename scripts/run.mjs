@@ -14,6 +14,7 @@ const scripts = {
   create: ['node scripts/create.mjs'],
   demo: ['node examples/key-value/dist/demo.js'],
   agent: ['npm start --silent --workspace examples/agent --'],
+  realworld: ['npm start --silent --workspace examples/realworld --'],
   shop: ['npm start --silent --workspace examples/shop --'],
   test: ['node scripts/test.mjs fast'],
   'test:faults': ['node scripts/test.mjs faults'],
