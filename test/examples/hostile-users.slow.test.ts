@@ -18,6 +18,7 @@ type Printed = any;
 const DENIED = 'PermissionDenied';
 const PACKED = '../tooling/packed.process.test.ts';
 const SAMPLES = new Map(listSamples());
+const EDITOR = 'guide/model-your-data.md: Person, Workspace, Note';
 const EXPENSE = 'guide/workflows.md: Budget, Expense';
 
 /** The samples that another file attacks, with the title of that test. */
@@ -33,7 +34,6 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
     '../erasure/erase.slow.test.ts',
     'a backend erases entities and runs',
   ],
-  'guide/model-your-data.md: Sales, Cart': [PACKED, 'keeps two users and a stranger apart'],
   'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
   'guide/shop.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
   'guide/shop.md: Cart': ['shop.test.ts', 'cannot read a cart'],
@@ -110,6 +110,51 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(() => budget.add(1)).toThrow(DENIED);
   expect(() => budget.take(1)).toThrow('internal');
   expect(budget.left()).toBe(1_000);
+});
+
+attack(EDITOR, 'only members reach the notes, and a removal takes effect at once', () => {
+  const receivers = { people: entities(printed.Person), notes: entities(printed.Note) };
+  const options = { name: 'workspaces', receivers, principal: user('ada') };
+  const workspaces: Printed = testMachine(entities(printed.Workspace), options);
+  const { notes, people } = workspaces.$receivers;
+  const workspace = workspaces.get('ada');
+  const note = notes.get('ada/plan');
+  people.get('ada').rename('Ada');
+  workspace.setMember('eve', true);
+  note.write('Ship it');
+
+  workspaces.$principal = user('eve');
+  expect(workspace.overview()).toEqual({ count: 1, newest: [{ text: 'Ship it', author: 'Ada' }] });
+  expect(workspaces.byMember({ prefix: ['eve'], limit: 9 }).items).toMatchObject([{ entity: 'ada' }]);
+  expect(() => people.get('eve').rename('Ada')).toThrow('AlreadyExists');
+  for (const call of [
+    () => workspace.setMember('mallory', true),
+    () => workspaces.byMember({ prefix: ['ada'], limit: 9 }),
+    () => notes.byWorkspace({ limit: 9 }),
+    () => people.get('ada').rename('Fool'),
+    workspace.close,
+  ])
+    expect(call).toThrow(DENIED);
+
+  workspaces.$principal = user('ada');
+  workspace.setMember('eve', false);
+  workspaces.$principal = user('eve');
+  for (const call of [() => note.write('Spam'), note.read, note.remove, workspace.overview])
+    expect(call).toThrow(DENIED);
+});
+
+attack('coming-from/postgresql.md: Purse', 'a user cannot take or create money', () => {
+  const options = { name: 'purses', principal: user('eve', 'cashier') };
+  const purses: Printed = testMachine(entities(printed.Purse), options);
+  const own = purses.get('eve');
+  own.receive(10);
+  purses.$principal = user('eve');
+  for (const call of [() => own.receive(1), () => purses.get('ada').pay('eve', 1)])
+    expect(call).toThrow(DENIED);
+  for (const cents of [-1, 0.5, 11]) expect(() => own.pay('ada', cents)).toThrow('invalid amount');
+  expect(() => own.pay('eve', 1)).toThrow('InvalidArgument');
+  own.pay('ada', 4);
+  expect(own.balance()).toBe(6);
 });
 
 attack('guide/users.md: Posts', 'only an editor publishes, and not the post of another', () => {

@@ -1,7 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
-  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -205,12 +204,6 @@ it('a token grants its roles', async () => {
   expect(await runExample('secure.ts')).toBe('ada published\nPermissionDenied\n');
 });
 
-it('the cart of the guide keeps two users and a stranger apart', async () => {
-  copyFileSync(inRepository('test/examples/cart-users.txt'), join(folder, 'cart-users.mjs'));
-  await compile('carts.ts');
-  expect(await run(process.execPath, 'cart-users.mjs')).toBe("[ 'tea' ]\n");
-});
-
 it('a machine is tested without a cluster', { tags: 'long' }, async () => {
   expect(await run('node', '--import', 'tsx', '--test', 'leases.test.ts')).toContain('pass 1');
 });
@@ -231,7 +224,7 @@ it.each([
   'http.ts',
   'export.ts',
   'chat.ts',
-  'carts.ts',
+  'editor.ts',
   'wallets.ts',
   'act-as.ts',
   'failed-move.ts',
