@@ -52,7 +52,12 @@ const MAX_NAMED_KEYS = 20;
 /** Ends a timer of the candidate that schedules itself again without a delay. */
 const MAX_TIMERS_IN_A_ROW = 100_000;
 /** The errors that the user's code decides. Others, such as a full queue, would have stopped any release. */
-const ERRORS_OF_CODE: ReadonlySet<string> = new Set(['CommandRejected', 'PermissionDenied', 'Internal']);
+const ERRORS_OF_CODE: ReadonlySet<string> = new Set([
+  'AlreadyExists',
+  'CommandRejected',
+  'PermissionDenied',
+  'Internal',
+]);
 
 export interface CandidateOptions {
   /**
@@ -323,8 +328,20 @@ export class Candidate {
     }
     const isCovered = repair.sinceMs >= this.#sinceMs && !this.#needsMigration(actual, repair.machine);
     const keepsCopy = isCovered && this.#compareKey(actual, tracked)?.remedy.kind === 'repair';
+    if (!keepsCopy) this.#doubtLinkedKeys(actual, tracked);
     if (!keepsCopy) this.#forget(actual, tracked);
     this.afterIntervention(actual, tracked, 'repaired it');
+  }
+
+  /** A copy that continues from another state loses its side of the transactions, while the linked copies keep theirs. */
+  #doubtLinkedKeys(actual: EntityReplica, repaired: Tracked): void {
+    const name = this.#getName(repaired);
+    const linked = this.#links.list(name);
+    if (linked.length === 1 || (this.#compareKey(actual, repaired)?.remedy.kind ?? 'none') === 'none') return;
+    for (const other of linked) {
+      const tracked = other !== name && this.#tracked.get(other);
+      if (tracked) addDoubt(tracked, `an operator has repaired the linked key ${name}`);
+    }
   }
 
   /** See `InterventionListener`. A return to an earlier moment undoes interventions on purpose. */
