@@ -1,6 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import {
   CALL_INTERNAL,
   encodeProposal,
@@ -10,17 +7,17 @@ import {
   OPERATOR_MACHINE,
   type RepairProposal,
 } from 'decoraft/internal/protocol';
-import type { Entry } from 'decoraft/internal/raft';
-import { type Chain, type KeyDifference, toProgram } from 'decoraft/internal/replay';
+import type { KeyDifference } from 'decoraft/internal/replay';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type LogEntry, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { addVersion, NEXT } from '../semantics/next-version.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { MOVES } from '../split/support.js';
 import { defineMigration, defineRelease, listVersions } from '../support/releases.js';
 import { Account, BadAccount, BadVault } from './accounts.js';
+import { findDifferences } from './find-differences.js';
 
 const ACCOUNTS = machineId('accounts');
 const createMachines = (type: typeof Account) => ({ accounts: entities(type), bank: new BadVault() });
@@ -71,34 +68,11 @@ class Bank {
   }
 
   /** @param release `moment` for no candidate. */
-  async find(release: number | 'moment' | undefined, after = 1, type: typeof Account = BadAccount) {
-    const all = this.#apply.mock.calls.map(
-      ([entry]: [LogEntry, ...unknown[]]) => ({ ...entry, kind: 'normal' }) as Entry,
-    );
-    const chain: Chain = {
-      group: 'main',
-      starts: [{ index: 0, timeMs: 0 }],
-      end: { index: all.length, timeMs: 0 },
-      async *entries(first, last) {
-        yield all.slice(first - 1, last);
-      },
-    };
-    const directory = await mkdtemp(join(tmpdir(), 'decoraft-repairs-'));
-    onTestFinished(() => rm(directory, { recursive: true }));
-    const replay = await toProgram({ machines: createMachines(type) }).openCorrectedReplay({
-      root: chain,
-      releases:
-        release === 'moment' ? undefined : new Map(['accounts', 'bank'].map((name) => [name, release])),
-      createDirectory: () => mkdtemp(join(directory, 'rows-')),
-    });
-    try {
-      await replay.advance([{ chain, after, last: all.length }]);
-      const found: KeyDifference[] = [];
-      for await (const difference of replay.compare()) found.push(difference);
-      return found;
-    } finally {
-      await replay.close();
-    }
+  find(release: number | 'moment' | undefined, after = 1, type: typeof Account = BadAccount) {
+    const log = this.#apply.mock.calls.map(([entry]: [LogEntry, ...unknown[]]) => entry);
+    const releases =
+      release === 'moment' ? undefined : new Map(['accounts', 'bank'].map((name) => [name, release]));
+    return findDifferences(log, { machines: createMachines(type), after, releases });
   }
 
   repair(found: readonly KeyDifference[], edit: Partial<RepairProposal> = {}): unknown[] {

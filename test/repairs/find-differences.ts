@@ -1,0 +1,45 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { StateMachine } from 'decoraft';
+import type { Entry } from 'decoraft/internal/raft';
+import { type Chain, type KeyDifference, toProgram } from 'decoraft/internal/replay';
+import type { CandidateOptions, LogEntry } from 'decoraft/internal/state-machine';
+import { onTestFinished } from 'vitest';
+
+interface Search extends CandidateOptions {
+  readonly machines: Readonly<Record<string, StateMachine>>;
+  /** The candidate begins after the entry with this index. */
+  readonly after: number;
+}
+
+/** Runs a corrected replay of the whole log of `main`. */
+export async function findDifferences(
+  log: readonly LogEntry[],
+  { after, machines, ...options }: Search,
+): Promise<KeyDifference[]> {
+  const all = log.map((entry) => ({ ...entry, kind: 'normal' }) as Entry);
+  const chain: Chain = {
+    group: 'main',
+    starts: [{ index: 0, timeMs: 0 }],
+    end: { index: all.length, timeMs: 0 },
+    async *entries(first, last) {
+      yield all.slice(first - 1, last);
+    },
+  };
+  const directory = await mkdtemp(join(tmpdir(), 'decoraft-repairs-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const replay = await toProgram({ machines }).openCorrectedReplay({
+    ...options,
+    root: chain,
+    createDirectory: () => mkdtemp(join(directory, 'rows-')),
+  });
+  try {
+    await replay.advance([{ chain, after, last: all.length }]);
+    const found: KeyDifference[] = [];
+    for await (const difference of replay.compare()) found.push(difference);
+    return found;
+  } finally {
+    await replay.close();
+  }
+}
