@@ -1,4 +1,4 @@
-import type { Cluster, Unsubscribe } from 'decoraft/client';
+import type { Cluster, LiveQuery, Unsubscribe } from 'decoraft/client';
 import { MachineClient } from 'decoraft/generated/client';
 import { hasCode, type Random } from 'decoraft/internal/base';
 import type { VerdictProposal } from 'decoraft/internal/protocol';
@@ -107,6 +107,10 @@ export class Caller extends MachineClient {
 
   read<Result = number>(name: string, ...args: unknown[]): Promise<Result> {
     return this.query(name, args, 'linearizable');
+  }
+
+  watch<Result>(name: string): LiveQuery<Result> {
+    return this.liveQueries<Record<string, () => LiveQuery<Result>>>({ [name]: 'session' })[name]!();
   }
 
   listen(name: string, listener: (value: unknown) => void, ...args: unknown[]): Promise<Unsubscribe> {

@@ -79,6 +79,24 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
   expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('transactions are whole, and names stay unique: seed %i', (seed) =>
+  expectNoViolation(
+    seed,
+    'transactions unique-keys erasures containment heavyShare=0.3 outageShare=0 durationMs=2000',
+    'transfer snapshot',
+  ),
+);
+
+test.each(seeds(1))('nested calls migrate their receivers: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(seed, 'transactions unique-keys upgrades upgradeAtMs=1500 restartShare=1', NODE_FAULTS),
+);
+
+test('a group with nested calls moves, but refuses each split', { tags: 'long' }, async () => {
+  const { counts, violation } = await new Swarm(1, 'transactions drains transfer clients=3').run();
+  expect(violation).toBeUndefined();
+  expect(counts['transactions.refused-split']).toBeGreaterThan(0);
+});
+
 test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   'a call that differs is reported and healed: %s',
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),

@@ -19,6 +19,8 @@ const RETRY_SHARE = 0.15;
 const OUTAGE_INTERVAL_MS = 1_500;
 /** The simulator's own checks make these calls. */
 const SPARED = /simulation-|\.snapshot$|^jars?\.read$/;
+/** The calls whose features expect a verdict. */
+const MAY_FAIL = /^jars?\.|^purses\.pay$|^profiles\.swap$/;
 
 export const nameCall = (group: string, { index, step }: CallPosition): string => `${group} ${index}.${step}`;
 
@@ -87,7 +89,7 @@ export class CallFaults {
 
   /** Prefers the methods that run rarely, such as migrations. */
   #drawIsHeavy(method: string, name: string | undefined): boolean {
-    if (!this.#failsAnyCall && !/^jars?\./.test(method)) return false;
+    if (!this.#failsAnyCall && !MAY_FAIL.test(method)) return false;
     const runs = (this.#runsByMethod.get(method) ?? 0) + 1;
     this.#runsByMethod.set(method, runs);
     const isDrawn = this.#random() < this.#heavyShare / Math.sqrt(runs);

@@ -53,7 +53,7 @@ export const erasures: Feature = {
         if (!replica.machines.activations.of(machineId('dossiers'))) continue;
         const { proposer } = groupStatus.node!;
         stage.operator.request(stage.cluster.node(id)!, 'erase', async () => {
-          const { index, outcome } = await proposer.proposeOwn(createErasure(key));
+          const { index, outcome } = await proposer.proposeOwn(createErasure('dossiers', key));
           check(outcome.kind === 'value', 'erasures-apply', `the erasure of ${key} has failed`);
           if (replica.split.holds(key)) erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
           note();
@@ -99,8 +99,8 @@ export const erasures: Feature = {
   },
 };
 
-function createErasure(key: string): EraseProposal {
-  const targets = { principals: [], entities: [{ machine: machineId('dossiers'), key }], shared: [] };
+export function createErasure(machine: string, key: string): EraseProposal {
+  const targets = { principals: [], entities: [{ machine: machineId(machine), key }], shared: [] };
   return {
     kind: 'erase',
     ...targets,

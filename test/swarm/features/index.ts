@@ -37,6 +37,8 @@ import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
 import { tables } from './tables.js';
 import { timers } from './timers.js';
+import { transactions } from './transactions.js';
+import { uniqueKeys } from './unique-keys.js';
 import { upgrades } from './upgrades.js';
 import { versions } from './versions.js';
 import { workflows } from './workflows.js';
@@ -65,6 +67,8 @@ export const FEATURES: readonly Feature[] = [
   namedSubscriptions,
   liveQueries,
   indexes,
+  transactions,
+  uniqueKeys,
   workflows,
   sagas,
   sessions,

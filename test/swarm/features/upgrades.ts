@@ -6,6 +6,8 @@ import { CorrectedTour } from '../bookings/corrected-tour.js';
 import { PoliteBooking } from '../bookings/polite-booking.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+import { MigratedProfile } from '../links/profile.js';
+import { MigratedPurse } from '../links/purse.js';
 import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
 import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
 
@@ -36,6 +38,8 @@ export const upgrades: Feature = {
         ...cluster.build,
         ...changes,
         ...(has('indexes') && { scores: () => entities(Inverted) }),
+        ...(has('transactions') && { purses: () => entities(MigratedPurse) }),
+        ...(has('unique-keys') && { profiles: () => entities(MigratedProfile) }),
         ...(has('workflows') && { bookings: () => entities(PoliteBooking) }),
         ...(has('sagas') && { tours: () => entities(CorrectedTour) }),
       };
