@@ -108,11 +108,23 @@ export class GroupRepair {
       current.set(victim.name, victim);
     }
     // The result also has the linked keys, and those may have become wrong since the plan.
-    const right = changed.filter(({ name }) => !current.has(name));
-    await this.#repairAll([
-      ...current.values(),
-      ...right.map((old): Victim => ({ ...old, linkedSet: undefined, isDone: true })),
-    ]);
+    await this.#repairAll([...current.values()]);
+    this.#markRight(changed.filter(({ name }) => !current.has(name)));
+  }
+
+  /**
+   * Records the keys that no longer differ. Such a key stays open in the plan while a linked key does: its change must
+   * also stop a later run from applying the outdated repairs of the others.
+   */
+  #markRight(victims: readonly Victim[]): void {
+    for (const victim of victims)
+      this.results.set(victim.name, { victim, result: RIGHT, isRecomputed: true });
+    const open = [...this.results.values()].filter(
+      ({ result }) => !['repaired', 'right'].includes(result.kind),
+    );
+    const openSets = new Set(open.flatMap(({ victim }) => this.#planned.get(victim.name)?.linkedSet ?? []));
+    for (const planned of victims.flatMap(({ name }) => this.#planned.get(name) ?? []))
+      if (planned.linkedSet === undefined || !openSets.has(planned.linkedSet)) planned.isDone = true;
   }
 
   /** Returns the source as it is now, from the same entries on as in the plan. */
