@@ -80,9 +80,13 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
 );
 
 test.each(seeds(1))('transactions are whole, and names stay unique: seed %i', (seed) =>
+  expectNoViolation(seed, 'transactions unique-keys durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
+);
+
+test.each(seeds(1))('faults and erasures tear no transaction: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(
     seed,
-    'transactions unique-keys erasures containment heavyShare=0.3 outageShare=0 durationMs=2000',
+    'transactions unique-keys erasures containment heavyShare=0.3 outageShare=0.1 durationMs=4000',
     'transfer snapshot',
   ),
 );
@@ -160,7 +164,8 @@ test('a world with all features has no violation', { tags: 'long' }, async () =>
   const { pairs, violation } = await new Swarm(1, focus).run();
   expect(violation).toBeUndefined();
   // One seed may leave a few features without an effect. A long run demands all pairs.
-  expect(NAMES.filter((name) => !pairs.includes(`${name} + ${name}`)).length).toBeLessThan(5);
+  const drawn = FEATURES.filter(({ excludes }) => excludes?.join() !== 'splits');
+  expect(drawn.filter(({ name }) => !pairs.includes(`${name} + ${name}`)).length).toBeLessThan(5);
 });
 
 test('a placed group splits and moves under faults, and clients behind one node lose nothing', async () => {
