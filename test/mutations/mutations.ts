@@ -10,6 +10,7 @@ import { ELECTIONS } from './list/elections.js';
 import { ERASURES } from './list/erasures.js';
 import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
+import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
@@ -36,6 +37,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT,
   ...SPLITS,
   ...ROLLBACKS,
+  ...LINKED_REPAIRS,
   ...BUNDLES,
   ...ERASURES,
   ...HEALTH,
