@@ -11,8 +11,6 @@ import {
   encodeProposal,
   encodeTimestampedProposal,
   checkIndexRange,
-  type IndexPage,
-  type IndexRange,
   isIndex,
   LIST_KEYS,
   mergePages,
@@ -33,6 +31,7 @@ import {
   type EventSource,
   type Entities,
   getOperations,
+  type IndexRef,
   type NondeterministicCommand,
   readStack,
   type RegisteredMachine,
@@ -132,16 +131,14 @@ interface TestReceivers<Receivers extends Machines> {
   };
 }
 
-/** The indexes of entities under test. Types cannot tell them from other methods that return a `key`. */
+/** The indexes of entities under test. Types cannot tell them from other methods that return a `key` or `keys`. */
 type TestIndexes<Machine> = {
   readonly [
     Name in keyof Machine as Machine[Name] extends IndexMethod ? Name : never
-  ]: Machine[Name] extends IndexMethod
-    ? (range: IndexRange<ReturnType<Machine[Name]>>) => IndexPage<ReturnType<Machine[Name]>>
-    : never;
+  ]: Machine[Name] extends IndexMethod ? IndexRef<ReturnType<Machine[Name]>> : never;
 };
 
-type IndexMethod = () => { readonly key: unknown } | undefined;
+type IndexMethod = () => { readonly key: unknown } | { readonly keys: readonly unknown[] } | undefined;
 
 type TestOperations<Machine extends StateMachine> = {
   readonly [
