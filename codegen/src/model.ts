@@ -49,6 +49,8 @@ export interface MachineModel extends DecoratedClass {
   readonly state: StateModel;
   /** Set if it extends `Workflow`. */
   readonly workflow?: WorkflowModel | undefined;
+  /** The names of the classes that it extends. */
+  readonly ancestors: readonly string[];
   /** Whether its static `roles` or `access` may admit users. */
   readonly admitsUsers: boolean;
   /** Its calls of `this.schedule(…)`. */

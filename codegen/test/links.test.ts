@@ -35,6 +35,15 @@ test('a caller depends on the types of its receiver, and not on a namesake', { t
   expect(readLink('number | string', 'number')).not.toBe(link);
 });
 
+test('a caller also depends on the subclasses of its receiver', { tags: 'slow' }, () => {
+  const workspace = new Workspace({
+    'own/jar.machine.ts': `${createJar('number')}\nexport class BigJar extends Jar {}`,
+    'filler.machine.ts': createFiller(''),
+  });
+  const { fingerprint } = run(workspace).builds.find(({ name }) => name === 'Filler')!.code;
+  expect(fingerprint['calls BigJar.add']).toMatch(/^cmd /);
+});
+
 test('code that replicas run at different moments cannot use ref()', { tags: 'slow' }, () => {
   const members = `
     @index byJar() { return { key: Number(ref.exists(Jar, 'jars', 'a')) }; }

@@ -8,29 +8,43 @@ import {
   UNKNOWN_LINK,
 } from 'decoraft/internal/protocol';
 import { join } from 'node:path/posix';
-import type { LockedClass } from '../lock/lock.js';
+import type { CurrentClass, LockedClass, LockedOperation } from '../lock/lock.js';
 import type { LinkModel } from '../model.js';
 
+/** A class of the project. One that the lock only remembers has no model. */
+type KnownClass = LockedClass & Partial<Pick<CurrentClass, 'model'>>;
+
 /**
- * @param classes All that the project has. A receiver may lack there, for example if it is a base class.
+ * @param classes All that the project has.
  * @param root The folder that their paths start from.
  */
 export function hashLinks(
   links: readonly LinkModel[],
-  classes: readonly LockedClass[],
+  classes: readonly KnownClass[],
   root: string,
 ): Fingerprint {
-  const parts = links.flatMap((link): (readonly [string, string])[] => {
-    const namesakes = classes.filter(({ kind, name }) => kind === 'machine' && name === link.receiver);
-    const receiver = namesakes.find(({ source }) => join(root, source) === link.receiverPath) ?? namesakes[0];
-    const isCalled = ({ id, kind }: Pick<Operation, 'id'> & { readonly kind: string }): boolean =>
-      link.method === UNKNOWN_LINK ? kind !== 'sub' : id === operationId(link.method);
-    const operations = receiver?.operations.filter(isCalled) ?? [];
-    if (operations.length === 0) return [[toLinkPart(link), UNKNOWN_LINK]];
-    return operations.map((operation) => [
-      toLinkPart({ ...link, method: operation.names[0] ?? operation.name }),
-      hashLinkedOperation(operation as Operation, receiver!.types),
-    ]);
+  const parts = links.flatMap((link) => {
+    const known = findReceivers(link, classes, root).flatMap((receiver) => hashOperations(link, receiver));
+    return known.length > 0 ? known : [[toLinkPart(link), UNKNOWN_LINK] as const];
   });
   return Object.fromEntries(parts.toSorted(([one], [other]) => (one < other ? -1 : 1)));
+}
+
+/** Returns the class that a link names, and its subclasses: a node may register any of them. */
+function findReceivers(link: LinkModel, classes: readonly KnownClass[], root: string): readonly KnownClass[] {
+  const namesakes = classes.filter(({ kind, name }) => kind === 'machine' && name === link.receiver);
+  const named = namesakes.find(({ source }) => join(root, source) === link.receiverPath) ?? namesakes[0];
+  return classes.filter(
+    (each) =>
+      each === named || (each.model?.kind === 'machine' && each.model.ancestors.includes(link.receiver)),
+  );
+}
+
+function hashOperations(link: LinkModel, { name, operations, types }: KnownClass) {
+  const isCalled = ({ id, kind }: LockedOperation): boolean =>
+    link.method === UNKNOWN_LINK ? kind !== 'sub' : id === operationId(link.method);
+  return operations.filter(isCalled).map((operation) => {
+    const part = toLinkPart({ ...link, receiver: name, method: operation.names[0] ?? operation.name });
+    return [part, hashLinkedOperation(operation as Operation, types)] as const;
+  });
 }

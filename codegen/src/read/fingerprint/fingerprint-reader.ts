@@ -34,6 +34,9 @@ import { OpaqueModules } from './modules.js';
 import { hasEffects } from './syntax.js';
 import { Unit, type UnitContext } from './unit.js';
 
+/** The empty name stands for the constructor. */
+const HOOKS_WITHOUT_REF = ['', 'snapshot', 'restore', 'restored', 'migrate', 'migrateRows'];
+
 export const NO_CODE: CodeModel = {
   fingerprint: {},
   migrate: { hash: '', names: new Set() },
@@ -234,15 +237,8 @@ function findMisplacedRefs(
   graph: Graph,
 ): readonly Misuse[] {
   const names = [
-    ...[
-      '',
-      'snapshot',
-      'restore',
-      'restored',
-      'migrate',
-      'migrateRows',
-      ...(members.isWorkflow ? ['run'] : []),
-    ],
+    ...HOOKS_WITHOUT_REF,
+    ...(members.isWorkflow ? ['run'] : []),
     ...operations.filter(isIndexMember).map(({ name }) => name),
     ...state.fields.map(({ name }) => name),
   ];
