@@ -1,6 +1,7 @@
 import { DecoraftError } from '../../base/index.js';
 import {
   encodeOperationTable,
+  findBrokenLink,
   findSplitObstacle,
   type MachineDefinition,
   type MachineId,
@@ -21,7 +22,11 @@ import type { PausableWork } from './common/pausable.js';
 import type { Features } from './registry/seams.js';
 import type { TableStores } from './tables/table-stores.js';
 import type { MachineRegistry } from './registry/machine-registry.js';
-import { markRollback, toActivatedOperations } from './machines/machine-versions.js';
+import {
+  type ActivatedOperations,
+  markRollback,
+  toActivatedOperations,
+} from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
 import { isWithdrawn, ReleaseHistory } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
@@ -115,10 +120,11 @@ export class Upgrades {
   *activate(proposal: UpgradeMachinesProposal, index: number, timeMs: number): PausableWork {
     const { calls, effects, features, live, subscriptions } = this.#options;
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
-    for (const definition of this.#getApplicable(proposal)) {
-      let change = yield* calls.step(() => this.#switch(definition, index));
+    const switching = this.#getApplicable(proposal);
+    for (const definition of switching) {
+      let change = yield* calls.step(() => this.#switch(definition, switching, index));
       if (change.kind === 'migration-failed' && (yield* this.#needsNewSnapshot(definition)))
-        change = yield* calls.step(() => this.#switch(definition, index, encodeWithClass));
+        change = yield* calls.step(() => this.#switch(definition, switching, index, encodeWithClass));
       effects.addEffects([change]);
       live.invalidateAll();
     }
@@ -172,6 +178,22 @@ export class Upgrades {
     return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
   }
 
+  /** A machine that an operator has rolled back stays behind, so it may not fit the next release of another one. */
+  #assertFitsRollbacks(own: ActivatedOperations, switching: readonly MachineDefinition[]): void {
+    const { activations } = this.#machines;
+    for (const { machine } of activations.listed) {
+      const other = activations.of(machine)!;
+      const staysBehind = other.activated.rollback && !switching.some((each) => each.machine === machine);
+      const link = staysBehind && (findBrokenLink(own, other) ?? findBrokenLink(other, own));
+      if (!link) continue;
+      const problem = `${other.name} is rolled back, and one of the two calls ${link.receiver}.${link.method} with other types`;
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${problem}; release both, or run \`decoraft rollback --undo\``,
+      );
+    }
+  }
+
   #assertFitsGroup({ name, table }: RegisteredMachine): void {
     const obstacle = this.#options.features.ownership.hasNeighbours && findSplitObstacle(table);
     if (!obstacle) return;
@@ -181,6 +203,7 @@ export class Upgrades {
 
   #switch(
     definition: MachineDefinition,
+    switching: readonly MachineDefinition[],
     index: number,
     encode?: EncodeState,
   ): MachineUpgraded | MigrationFailed {
@@ -197,6 +220,7 @@ export class Upgrades {
     const migration = { machine: runnable, method, isLarge: true };
     try {
       this.#assertFitsGroup(runnable);
+      this.#assertFitsRollbacks(table, switching);
       instances.beforeSwitch(runnable !== machine.active);
       const isReused = !before && this.#machines.removals.has(id);
       if (isReused && !instances.keys)
