@@ -67,7 +67,8 @@ export interface Ref extends CreateRef {
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
  *   `PermissionDenied`. They throw `InvalidArgument` above a limit, for a command in a query, and for a command of an
  *   entity whose own command is still running. They throw `Unavailable` while an index is being built, or while the
- *   active release of the receiver does not fit the caller; timers and messages wait then.
+ *   active release of the receiver does not fit the caller. No query can catch that error, and live queries, timers
+ *   and messages wait.
  * @example
  * ```ts
  * @cmd transfer(to: string, cents: number): void {
@@ -86,17 +87,22 @@ export const ref: Ref = /* @__PURE__ */ Object.assign(/* @__PURE__ */ createRef(
   exists: (_type: unknown, machine: string, key: string) => getCaller().exists(machine, key),
 });
 
+/** The target of all refs. Functions are not data, so no state and no result can contain a ref. */
+const NOT_DATA = (): void => {};
+
 function createRef(isGuarded: boolean): CreateRef {
-  return ((type: MachineClass<StateMachine>, machine: string, ...address: readonly unknown[]) => {
+  return (type: MachineClass<StateMachine>, machine: string, ...address: readonly unknown[]) => {
     const get = (_target: object, name: string | symbol): unknown => {
-      const target = { machine, method: getFirstName(type, String(name)), isGuarded };
+      // Otherwise a ref would pass for a promise.
+      if (typeof name === 'symbol' || name === 'then') return undefined;
+      const target = { machine, method: getFirstName(type, name), isGuarded };
       // A key that is `undefined` by mistake must not select the indexes.
       if (address.length > 0) return (...args: unknown[]) => getCaller().call(target, address[0], args);
       const count = (prefix: unknown = []): number => getCaller().count(target, prefix);
       return Object.assign((range: unknown) => getCaller().list(target, range), { count });
     };
-    return new Proxy({}, { get });
-  }) as CreateRef;
+    return new Proxy(NOT_DATA, { get }) as never;
+  };
 }
 
 function getCaller(): EntityCaller {
