@@ -5,7 +5,8 @@ import { type DecoraftError, Listeners } from '../../base/index.js';
  *
  * - `loading`: no result has arrived yet, or none since the user or the cluster has changed.
  * - `live`: a node has sent `value`, and will send its changes.
- * - `stale`: `value` is the last known one. The client is reconnecting, or the query has no subscriber.
+ * - `stale`: `value` is the last known one. The client is reconnecting, an index is being built, or the query has no
+ *   subscriber.
  * - `failed`: the query throws or is refused. It becomes `live` again when it succeeds.
  */
 export type LiveSnapshot<Value> =

@@ -11,6 +11,7 @@ import {
 } from '../../base/index.js';
 import {
   applyDelta,
+  isBuilding,
   type Call,
   type Consistency,
   decodeLiveUpdates,
@@ -281,6 +282,8 @@ export class LiveStream {
       const moved = this.#router.follow(thrown, watch.call);
       if (moved) watch.call = moved;
       if (moved ?? watch.args.adapt(thrown)) this.#request(watch);
+      // The node sends the result when the index is ready.
+      else if (isBuilding(thrown)) watch.store.markStale();
       else fail(watch.store, addOperationNames(thrown, watch.call));
     }
   }

@@ -13,7 +13,13 @@ import {
   isTrusted,
   type Principal,
 } from '../../../base/index.js';
-import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
+import {
+  type Call,
+  isBuilding,
+  LIST_KEYS,
+  type Operation,
+  type SubscribeProposal,
+} from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
 import { AccessUndeclared } from '../../replica/execution/replies.js';
@@ -64,10 +70,10 @@ export class EntityAccess implements Feature, Guard {
     calls.runLocal(describeRule(instances.read(key), key, caller), () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
-      const check = (): void =>
+      const decide = (): void =>
         this.#checkAlone({ machine: entity, isLogged: false, principal: caller }, method);
-      if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
-      else check();
+      if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, decide);
+      else decide();
     });
   }
 
@@ -108,7 +114,7 @@ export class EntityAccess implements Feature, Guard {
     effects.addNotices(subscriptions.end(refused, new DecoraftError('PermissionDenied', message)));
   }
 
-  /** Returns the subscriptions that must end. After a fault of the rule, those are all that depend on it. */
+  /** Returns the subscriptions that must end. If the rule cannot decide, those are all that depend on it. */
   #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
     const { calls, machines, queries } = this.#core;
     try {
@@ -121,7 +127,8 @@ export class EntityAccess implements Feature, Guard {
         );
       });
     } catch (thrown) {
-      if (thrown instanceof CallFailed) return [...this.#listSubscriptionsOfUsers(entity)];
+      if (thrown instanceof CallFailed || isBuilding(thrown))
+        return [...this.#listSubscriptionsOfUsers(entity)];
       throw thrown;
     }
   }
@@ -195,6 +202,8 @@ function findRefusal(entity: Target, { kind, name }: Method, caller: Principal):
     const verdict = new QueryCaller(caller).run(() => forbidContext('access', decide));
     return verdict === true ? undefined : 'the access rule of its class has refused it';
   } catch (thrown) {
+    // The rule cannot decide yet.
+    if (isBuilding(thrown)) throw thrown;
     reportBug(entity, 'access', thrown);
     // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
     return 'the access rule of its class has thrown; make it return true or false';

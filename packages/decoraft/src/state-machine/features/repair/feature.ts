@@ -146,7 +146,7 @@ export class Repairs implements Feature {
       const own = prepared.filter((each) => each.store === store).map(({ entries }) => entries);
       store.indexer.assertUnique(
         own.map((entries) => ({ ...entries, before: entries.stored })),
-        { demand: (check) => check() },
+        { dependsOnOthers: true, demand: (check) => check() },
       );
     }
     for (const { repair, store, target } of prepared) {

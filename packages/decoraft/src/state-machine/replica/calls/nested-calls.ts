@@ -15,6 +15,7 @@ import {
   checkEntityKey,
   checkIndexRange,
   type IndexRange,
+  isBuilding,
   isIndex,
   LIST_KEYS,
   mergePages,
@@ -77,7 +78,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   /** By machine and key. Created on first use. Outlasts the attempts, so that each entity has one object. */
   #visits: Map<string, Visit> | undefined;
   #attempt: Attempt | undefined;
-  /** The first error of a nested call within the running attempt; in a query, the latest one. */
+  /** The error that has doomed the call, or else the latest one of a nested call. */
   #failure: DecoraftError | undefined;
 
   constructor(group: NestingGroup, root: Root) {
@@ -85,6 +86,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     this.#group = group;
     this.#root = root;
     this.#frame = { machine, isLogged, kind: caller ? 'query' : 'command', outer: undefined, depth: 0 };
+  }
+
+  /**
+   * Whether the outermost call fails, even if it has caught an error. A query may catch all but `Unavailable`: a live
+   * query would keep its fallback, because no read shows when an index is ready.
+   */
+  get #isDoomed(): boolean {
+    return this.#failure !== undefined && (this.#attempt !== undefined || isBuilding(this.#failure));
   }
 
   /** Lets the commands that are called from now on join an attempt. */
@@ -97,12 +106,12 @@ export class NestedCalls implements MethodRunner, RuleRunner {
 
   /**
    * Runs a method that may make nested calls. If it only passes on the error of such a call, this throws that error
-   * itself, so that a client sees its code. In a command, this also throws if the method has caught the error.
+   * itself, so that a client sees its code. If the call is doomed, this also throws if the method has caught the error.
    */
   runMethod<Result>(method: () => Result): Result {
     try {
       const result = method();
-      if (this.#attempt && this.#failure) throw this.#failure;
+      if (this.#isDoomed) throw this.#failure;
       return result;
     } catch (thrown) {
       const failure = this.#failure;
@@ -125,7 +134,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
 
   call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown {
     return this.#guard(() => {
-      const bound = this.#findOperation(target);
+      const bound = this.#group.receivers.findOperation(this.#frame, target);
       const { operation, where } = bound;
       if (isIndex(operation)) refuseCall(`${where} is an index; omit the key`);
       if (operation.id === LIST_KEYS.id) refuseCall(`${target.machine} has no method ${target.method}`);
@@ -144,9 +153,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
 
   exists(machine: string, key: unknown): boolean {
     return this.#guard(() => {
-      const { instances, machine: receiver } = this.#demand(() =>
-        this.#group.receivers.findAny(this.#frame, machine),
-      );
+      const { instances, machine: receiver } = this.#group.receivers.findAny(this.#frame, machine);
       checkEntityKey(machine, key);
       this.#group.live.dependOnEntity(receiver.id, key);
       const change = this.#findChange(receiver, key);
@@ -179,7 +186,9 @@ export class NestedCalls implements MethodRunner, RuleRunner {
 
   /** Keeps the error of a nested call, as a copy that shares no object with the receiver. */
   #guard<Result>(work: () => Result): Result {
-    if (this.#attempt && this.#failure) throw this.#failure;
+    if (this.#isDoomed) throw this.#failure;
+    const { obstacles } = this.#root;
+    if (obstacles) obstacles.dependsOnOthers = true;
     try {
       const { maxDepth } = this.#group.semantics.nestedCalls;
       if (this.#frame.depth >= maxDepth) refuseCall(`calls may nest ${maxDepth} levels deep; flatten them`);
@@ -187,26 +196,15 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     } catch (thrown) {
       rethrowFault(thrown);
       if (thrown === ABORTED) throw thrown;
+      // The error of a table whose index is being built arrives as the cause of a rejection.
+      const reason = hasCode(thrown, 'CommandRejected') ? (thrown as Error).cause : thrown;
+      // A timer or message then waits instead of failing.
+      if (obstacles && hasCode(reason, 'Unavailable'))
+        obstacles.transientError ??= DecoraftError.from(reason);
       const isKnown = thrown === this.#failure;
       const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown);
-      this.#failure = this.#attempt ? (this.#failure ?? error) : error;
+      if (!this.#isDoomed) this.#failure = error;
       throw error;
-    }
-  }
-
-  #findOperation(target: RefTarget): BoundOperation {
-    return this.#demand(() => this.#group.receivers.findOperation(this.#frame, target));
-  }
-
-  /** Runs work that may succeed later. If it is `Unavailable`, a timer or message waits instead of failing. */
-  #demand<Result>(work: () => Result): Result {
-    try {
-      return work();
-    } catch (thrown) {
-      const { obstacles } = this.#root;
-      if (obstacles && hasCode(thrown, 'Unavailable'))
-        obstacles.transientError ??= DecoraftError.from(thrown);
-      throw thrown;
     }
   }
 
@@ -341,7 +339,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   }
 
   #findIndex(target: RefTarget): BoundOperation {
-    const bound = this.#findOperation(target);
+    const bound = this.#group.receivers.findOperation(this.#frame, target);
     if (!isIndex(bound.operation)) refuseCall(`${bound.where} is not an index; pass the key of an entity`);
     return bound;
   }
@@ -357,7 +355,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
       const isVisible = change.command.machine.id === id && !this.#isRunning(change);
       if (isVisible) pending.push(change.participant.getEntries!());
     }
-    return this.#demand(() => indexes.machines.get(id)!.open(bound.name, bound.where, pending));
+    return indexes.machines.get(id)!.open(bound.name, bound.where, pending);
   }
 }
 

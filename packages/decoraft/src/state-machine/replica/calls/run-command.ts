@@ -142,7 +142,7 @@ export class CommandRunner {
       const isTransient = transaction.hasBegun
         ? obstacles.transientError !== undefined
         : !(thrown instanceof CallFailed) && bound?.accepts(message.args) === true;
-      if (isTransient) return { kind: 'transient', error };
+      if (isTransient) return { kind: 'transient', error, dependsOnOthers: obstacles.dependsOnOthers };
       listeners.onCommand?.(message, position, error);
       return { kind: 'failed', error, thrown };
     }

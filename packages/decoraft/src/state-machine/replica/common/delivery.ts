@@ -67,7 +67,7 @@ export type DeliveryOutcome = { readonly kind: 'succeeded'; readonly result: Uin
 
 export type DeliveryFailure =
   /** The command needs other code, or an index that is being built. It has had no effect, and can run again. */
-  | { readonly kind: 'transient'; readonly error: MessageError }
+  | { readonly kind: 'transient'; readonly error: MessageError; readonly dependsOnOthers: boolean }
   /** The command does not fit, now or ever. It has had no effect. */
   | {
       readonly kind: 'no-room';

@@ -28,6 +28,8 @@ export interface Claimant extends Pick<CommandPosition, 'cause' | 'principal'> {
 export class Obstacles {
   /** The first transient error that the command has met. */
   transientError: DecoraftError | undefined;
+  /** Whether the command has used `ref`, or has added a key to a unique index. */
+  dependsOnOthers = false;
   /** Set if the group has no room for the messages or timers of the command. */
   shortage: Shortage | undefined;
   /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */

@@ -40,6 +40,10 @@ export class EntityIndexes {
     this.#core = core;
   }
 
+  get isBuilding(): boolean {
+    return [...this.machines.values()].some(({ isBuilding }) => isBuilding);
+  }
+
   /** Creates the indexes of a class of entities. Its store must report each change of an entity to them. */
   add(machine: MachineId): MachineIndexes {
     const indexes = new MachineIndexes(this.#core, machine);

@@ -188,7 +188,7 @@ export class IndexRows {
       for (const row of rows) {
         const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
         const [position, entity, , value] = item;
-        const isOutdated = pending.length > 0 && pending.some((each) => each.entity === entity);
+        const isOutdated = pending.some((each) => each.entity === entity);
         if (this.#ownership.holds(entity) && !isOutdated) items.push(item);
         else skipped += 1;
         bytes += position.length + value.length;

@@ -175,13 +175,18 @@ export class MachineIndexes {
    * @param changes All entities of this class that the transaction changes.
    * @throws DecoraftError `AlreadyExists`; `Unavailable` until the build has reached all entities.
    */
-  assertUnique(changes: readonly UniqueChange[], obstacles: Pick<Obstacles, 'demand'>): void {
+  assertUnique(
+    changes: readonly UniqueChange[],
+    obstacles: Pick<Obstacles, 'demand' | 'dependsOnOthers'>,
+  ): void {
     const { name: machine } = this.#core.machines.find(this.#machine)!.active;
     const changed = new Set(changes.map(({ entity }) => entity));
     for (const { id, name } of this.#active.unique) {
       const where = `${machine}.${name}`;
       const { added, kept } = sortKeys(changes, id);
-      if (added.length > 0) obstacles.demand(() => this.#assertBuilt(id, where));
+      if (added.length === 0) continue;
+      obstacles.dependsOnOthers = true;
+      obstacles.demand(() => this.#assertBuilt(id, where));
       const taken = new Set(kept);
       for (const key of added) {
         const holders = this.#rows.listHolders({ index: id, key }, changed.size + 1);

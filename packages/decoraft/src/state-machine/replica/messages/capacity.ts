@@ -222,10 +222,24 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
   readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
+  readonly indexes: { readonly isBuilding: boolean };
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
   readonly tables: TableStores;
   readonly timers: Timers;
+}
+
+const isBuildingIndexes = ({ indexes, tables }: Resources): boolean =>
+  indexes.isBuilding || tables.isSweeping;
+
+/** Returns what a letter waits for after a transient error. The error itself does not tell. */
+export function findTransientNeed(
+  core: Resources,
+  { key, machine }: Message,
+  dependsOnOthers: boolean,
+): Need {
+  if (core.tables.isRewriting(machine, key)) return { kind: 'index' };
+  return { kind: dependsOnOthers && isBuildingIndexes(core) ? 'all-indexes' : 'release' };
 }
 
 /**
@@ -256,6 +270,8 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
       return need.dueMs <= core.time;
     case 'index':
       return !core.tables.isRewriting(machine, key);
+    case 'all-indexes':
+      return !isBuildingIndexes(core);
     case 'release':
       // Only an attempt shows what other code does, so an upgrade calls `Messages.wakeAll`.
       return false;

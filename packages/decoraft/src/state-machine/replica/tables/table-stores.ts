@@ -127,6 +127,11 @@ export class TableStores {
     return tables ? tables.run(machine.instance, work) : work();
   }
 
+  /** Whether the background work may have rows left to migrate or index. */
+  get isSweeping(): boolean {
+    return this.#stores.some(({ summary }) => summary.sweepFrom !== undefined);
+  }
+
   /** Whether the background work has yet to migrate or index some rows of an instance. */
   isRewriting(machine: MachineId, key: string | undefined): boolean {
     const store = this.#stores.find(({ id }) => id === machine);
