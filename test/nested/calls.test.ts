@@ -60,6 +60,10 @@ describe('a command that calls other entities', () => {
     expect(() => ada.relay(9)).toThrow('calls may nest 8 levels deep');
   });
 
+  it('cannot store a ref', () => {
+    expect(() => openOffice().office.keep('ada')).toThrow('a function');
+  });
+
   it('names a wrong receiver', () => {
     const { office } = openOffice();
     expect(() => office.callWrongly('office', 'a')).toThrow('office is a single machine; send it a message');
@@ -78,7 +82,7 @@ describe('a command that calls other entities', () => {
 
   it('pays for all its entities together', () => {
     const quotas = { entities: 3, storedBytes: 1e6, timers: 9, messages: 9, subscriptions: 9, sessions: 9 };
-    const log = new SharedLog([createReplica(createOffice())], { ...toUser('ada'), quotas } as never);
+    const log = new SharedLog([createReplica(createOffice())], { ...toUser('ada'), quotas });
     expect(log.call('purses.noteFor', 'ada', ['b', 'c', 'd'], 'hello')).not.toBeUndefined();
     expect(log.query('purses.$keys', '', '')).toEqual([]);
     expect(log.call('purses.noteFor', 'ada', ['b', 'c'], 'hello')).toBeUndefined();

@@ -15,7 +15,7 @@ export class Purse extends StateMachine {
   static override readonly access = 'owner';
 
   private cents = 0;
-  private memo = '';
+  protected memo = '';
   private bookings = table<number, number>();
 
   @sub onBooked = event<() => number>();
@@ -163,6 +163,8 @@ export class Sheet extends StateMachine {
 export class Office extends StateMachine {
   static override readonly roles = ['*'];
 
+  protected kept: unknown;
+
   @qry experts(skill: string): string[] {
     const { items } = ref(Member, 'members').bySkill({ prefix: [skill], limit: 20 });
     return items.map(({ value }) => ref(Member, 'members', value).card().name);
@@ -201,6 +203,10 @@ export class Office extends StateMachine {
   @cmd spoil(member: string): string[] {
     ref(Member, 'members', member).card().skills.push('stolen');
     return ref(Member, 'members', member).card().skills;
+  }
+
+  @cmd keep(member: string): void {
+    this.kept = ref(Member, 'members', member);
   }
 
   @cmd callWrongly(machine: string, key: string): void {

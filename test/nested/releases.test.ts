@@ -65,8 +65,8 @@ describe('a caller and its receiver', () => {
   const createBuild = ([filler, jar]: Pair) =>
     createReplica({ fillers: entities(filler), jars: entities(jar) });
 
-  function start() {
-    const replica = createBuild(SECOND);
+  function start(newest = SECOND) {
+    const replica = createBuild(newest);
     const log = new SharedLog([replica], undefined, createBuild(FIRST));
     const deploy = (pair: Pair) =>
       log.append({ ...createBuild(pair).upgrades.createFirstProposal(), onlyFirst: false });
@@ -84,6 +84,22 @@ describe('a caller and its receiver', () => {
     deploy(SECOND);
     log.settle();
     expect(log.query('jars.list', 'jar')).toEqual([1, 'one']);
+  });
+
+  it('do not separate after a rollback', () => {
+    class FixedJar extends TextJar {}
+    defineRelease(FixedJar, TextJar);
+    const { deploy, log, replica } = start([TextFiller, FixedJar]);
+    deploy(SECOND);
+    const machines = planRollback(replica, { machines: ['fillers', 'jars'] }).map(
+      ({ definition }) => definition,
+    );
+    log.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: [2, 2] });
+    const message = expect.stringContaining('fillers is rolled back');
+    expect(deploy([TextFiller, FixedJar]).effects).toContainEqual(
+      expect.objectContaining({ machine: 'jars', message }),
+    );
+    expect(log.call('fillers.fill', 'a')).toBeUndefined();
   });
 
   it('only roll back together', () => {

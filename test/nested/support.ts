@@ -44,23 +44,29 @@ export function toCall(target: string, args: readonly unknown[]) {
 /** One log, which several replicas apply. The first one gives the results. */
 export class SharedLog {
   readonly replicas: readonly Replica[];
-  readonly session: SessionId;
+  session: SessionId;
+  principal: LoggedPrincipal | undefined;
   /** Called before each replica applies an entry. */
   beforeApply: ((replica: Replica, entry: LogEntry) => void) | undefined;
-  readonly #principal: LoggedPrincipal | undefined;
   #sequence = 0;
   #timeMs = 1_000;
 
   /** @param firstLeader Its releases become active. */
   constructor(replicas: readonly Replica[], principal?: LoggedPrincipal, firstLeader = replicas[0]!) {
     this.replicas = replicas;
-    this.#principal = principal;
+    this.principal = principal;
     this.append(firstLeader.upgrades.createFirstProposal());
-    this.session = this.append({ kind: 'open-session', timeoutMs: 60_000 }).index as SessionId;
+    this.session = this.openSession();
   }
 
   get replica(): Replica {
     return this.replicas[0]!;
+  }
+
+  /** Continues with a new session of the current principal. */
+  openSession(): SessionId {
+    this.#sequence = 0;
+    return (this.session = this.append({ kind: 'open-session', timeoutMs: 60_000 }).index as SessionId);
   }
 
   call(target: string, ...args: readonly unknown[]): unknown {
@@ -81,7 +87,7 @@ export class SharedLog {
   }
 
   append(proposal: Proposal) {
-    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), this.#principal);
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), this.principal);
     const entry = { index: this.replica.appliedIndex + 1, term: 1, data };
     const results = this.replicas.map((replica) => {
       this.beforeApply?.(replica, entry);

@@ -110,7 +110,10 @@ describe('a candidate', () => {
       { cents: 13, lines: [2, 5, 10] },
       { cents: 4 },
     ]);
-    const page = bank.replica.indexes.machines.get(ACCOUNTS)!.open('byCents', { min: 13, limit: 9 }, '')();
+    const page = bank.replica.indexes.machines
+      .get(ACCOUNTS)!
+      .open('byCents', '')
+      .readPages({ min: 13, limit: 9 });
     expect(JSON.stringify(page)).toContain('ada');
     expect(await bank.find(1)).toEqual([]);
   });

@@ -1,6 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const MACHINE = 'packages/decoraft/src/state-machine';
+const BUILDS = 'test/nested/builds.test.ts';
 const CALLS = 'test/nested/calls.test.ts';
 const LIVE = 'test/nested/live.test.ts';
 const PROGRAMS = 'test/nested/programs.slow.test.ts';
@@ -18,7 +19,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a caught failure commits',
     test: CALLS,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'if (this.#attempt && this.#failure) throw this.#failure;\n      return result;',
+    find: 'if (this.#isDoomed) throw this.#failure;\n      return result;',
     replace: 'return result;',
   },
   {
@@ -88,7 +89,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a timer fails while its receiver is not ready',
     test: RELEASES,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'obstacles.transientError ??= DecoraftError.from(thrown);',
+    find: 'obstacles.transientError ??= DecoraftError.from(reason);',
     replace: 'void 0;',
   },
   {
@@ -104,5 +105,33 @@ export const NESTED_CALLS: readonly Mutation[] = [
     file: `${MACHINE}/features/entities/entity-change.ts`,
     find: 'indexer.assertUnique(entries, ',
     replace: 'indexer.assertUnique(entries.slice(0, 1), ',
+  },
+  {
+    name: 'nested calls: a timer misses the end of a build',
+    test: BUILDS,
+    file: `${MACHINE}/replica/messages/capacity.ts`,
+    find: 'dependsOnOthers && isBuildingIndexes(core)',
+    replace: 'false',
+  },
+  {
+    name: 'nested calls: a rule refuses everybody during a build',
+    test: BUILDS,
+    file: `${MACHINE}/features/access/entity-access.ts`,
+    find: 'if (isBuilding(thrown)) throw thrown;',
+    replace: '',
+  },
+  {
+    name: 'nested calls: a live join fails during a build',
+    test: BUILDS,
+    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    find: 'else if (isBuilding(thrown)) watch.store.markStale();',
+    replace: '',
+  },
+  {
+    name: 'nested calls: a receiver leaves its rolled-back caller behind',
+    test: RELEASES,
+    file: `${MACHINE}/replica/upgrades.ts`,
+    find: 'this.#assertFitsRollbacks(table, switching);',
+    replace: '',
   },
 ];

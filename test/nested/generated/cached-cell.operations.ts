@@ -14,7 +14,7 @@ export const CachedCell: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'bfd71f782fd9',
+    id: 'c0c2155b219b',
     release: 1,
     fingerprint: {
       'command run': '221be44077c4',
@@ -25,6 +25,8 @@ export const CachedCell: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'b3b5e428e6d2',
       'index byFlag': 'feba56ab40f2',
       'count byFlag': '1',
+      'calls CachedCell.contents': 'qry 3490332245',
+      'calls CachedCell.run': 'cmd 3979739198',
       'calls Cell.contents': 'qry 3490332245',
       'calls Cell.run': 'cmd 3979739198',
     },

@@ -14,7 +14,7 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '45b3d8287d7b',
+    id: '8bb1a9718845',
     release: 1,
     fingerprint: {
       'command run': '221be44077c4',
@@ -25,6 +25,8 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byFlag': '75cda7b4c939',
       'count byFlag': '1',
+      'calls CachedCell.contents': 'qry 3490332245',
+      'calls CachedCell.run': 'cmd 3979739198',
       'calls Cell.contents': 'qry 3490332245',
       'calls Cell.run': 'cmd 3979739198',
     },

@@ -37,7 +37,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '7b295097',
+    '../office.machine.ts': '1ab218a9',
   },
 });
 export type Member = Source;

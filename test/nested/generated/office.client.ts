@@ -51,6 +51,11 @@ export class OfficeClient extends MachineClient {
     return this.command('spoil', [member]);
   }
 
+  /** @see {@link Office.keep} */
+  keep(member: string): Promise<void> {
+    return this.command('keep', [member]);
+  }
+
   /** @see {@link Office.callWrongly} */
   callWrongly(machine: string, key: string): Promise<void> {
     return this.command('callWrongly', [machine, key]);

@@ -5,27 +5,36 @@ import { Office as Source } from '../office.machine.js';
 import { TABLE } from './office.table.js';
 
 export const Office: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      kept: 'unknown',
+    },
+  },
   code: {
-    id: 'af6a2863302d',
+    id: 'f670e04d20ea',
     release: 1,
     fingerprint: {
       'command callWrongly': '5ad3e2974394',
+      'command keep': '6c15b4793a75',
       'command renameAll': '2761088c86b5',
       'command spoil': 'e28cd523a93b',
       'command train': 'b4492a7a0ad6',
+      'field kept': '4f23d948787b',
       hooks: 'd08928d98354',
+      'calls Member.byName': 'qry 2759935865',
       'calls Member.bySkill': 'qry 3144734682',
       'calls Member.card': 'qry 1346447477',
       'calls Member.learn': 'cmd 4097845629',
       'calls Member.leave': 'cmd 4220084826',
       'calls Member.rename': 'cmd 3617062390',
+      'calls Member.swapNames': 'cmd 3617062390',
       'reads Member.$keys': '*',
       'reads Member.byName': 'qry 2759935865',
       'reads Purse.balance': 'qry 3397593296',
     },
   },
   sources: {
-    '../office.machine.ts': '7b295097',
+    '../office.machine.ts': '1ab218a9',
   },
 });
 export type Office = Source;

@@ -12,5 +12,6 @@ qry peek(purse: string): number | string
 cmd train(members: string[], skill: string): { count: number; experts: string[] }
 cmd renameAll(members: string[], name: string): void
 cmd spoil(member: string): string[]
+cmd keep(member: string): void
 cmd callWrongly(machine: string, key: string): void
 `;

@@ -39,7 +39,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '7b295097',
+    '../office.machine.ts': '1ab218a9',
   },
 });
 export type Purse = Source;

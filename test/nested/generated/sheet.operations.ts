@@ -22,7 +22,7 @@ export const Sheet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '7b295097',
+    '../office.machine.ts': '1ab218a9',
   },
 });
 export type Sheet = Source;

@@ -20,7 +20,7 @@ export const Team: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '7b295097',
+    '../office.machine.ts': '1ab218a9',
   },
 });
 export type Team = Source;

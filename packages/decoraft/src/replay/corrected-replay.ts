@@ -146,7 +146,8 @@ export class CorrectedReplay {
       this.#guard(() => this.#candidate.flush(replay.replica));
       if (this.#failure) throw this.#failure;
       if (!part.isFollowed) await this.#follow(part);
-      for (const _batch of this.#candidate.followLinks(replay.replica)) await this.#pause();
+      const batches = this.#candidate.followLinks(replay.replica);
+      while (!batches.next().done) await this.#pause();
       await this.#shadow.replica.rows.drain();
     }
     for (const child of replay.replica.split.children) await this.#advance(spans, child.group, part);

@@ -51,9 +51,10 @@ export const repairCommand = defineClusterCommand({
   },
 });
 
+const isPossible = ({ obstacle }: Victim): boolean => obstacle === undefined;
+
 function preview({ options, report }: Invocation, { groups }: Plan): void {
   const victims = groups.flatMap((group) => group.victims).filter(({ isDone }) => !isDone);
-  const isPossible = ({ obstacle }: Victim): boolean => obstacle === undefined;
   const possible = groupLinked(victims)
     .filter((linked) => linked.every(isPossible))
     .flat()

@@ -122,9 +122,10 @@ export class RepairService {
   }
 }
 
+const refuse = (reason: string): RepairResponse => ({ kind: 'refused', reason });
+
 /** Returns the refusal of linked repairs that the group cannot apply together. */
 function checkLinked({ replica }: RaftNode, repairs: readonly RepairProposal[]): RepairResponse | undefined {
-  const refuse = (reason: string): RepairResponse => ({ kind: 'refused', reason });
   const keyCount = new Set(repairs.map(({ key, machine }) => `${machine}/${key}`)).size;
   if (keyCount === 0 || keyCount > MAX_LINKED_REPAIRS || keyCount < repairs.length)
     return refuse(`a linked repair needs 1 to ${MAX_LINKED_REPAIRS} different keys; make a new plan`);

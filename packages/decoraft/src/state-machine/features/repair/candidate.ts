@@ -622,7 +622,10 @@ function* visitAll(
   visit: (address: Address) => void,
 ): Generator<void> {
   const { keys } = actual.machines.getInstances(machine);
-  if (!keys) return void visit({ machine, key: undefined });
+  if (!keys) {
+    visit({ machine, key: undefined });
+    return;
+  }
   for (let page = keys.listKeys('', ''); page.length > 0; page = keys.listKeys('', page.at(-1)!)) {
     for (const key of page) visit({ machine, key });
     yield;

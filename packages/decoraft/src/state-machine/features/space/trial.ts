@@ -124,7 +124,7 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const finding = transaction.rehearse(
     growth,
     createRehearsal(core, (command, log) =>
-      createsEntity ? Infinity : growth.countBytes(log!, command.timers.requestedArguments),
+      createsEntity || !log ? Infinity : growth.countBytes(log, command.timers.requestedArguments),
     ),
   );
   if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
@@ -152,13 +152,16 @@ function createRehearsal(
   { machines }: ReplicaCore,
   measure: (command: RunningCommand, log: UndoLog | undefined) => number,
 ): Rehearsal<Finding> {
+  /** Lacks new entities, which always count as growth. */
   const bytesBefore = new Map<RegisteredMachine, number>();
   const measureNested = (command: RunningCommand): number =>
-    weighAtOnce(command.machine) + countRequestedBytes(command) - bytesBefore.get(command.machine)!;
+    weighAtOnce(command.machine) +
+    countRequestedBytes(command) -
+    (bytesBefore.get(command.machine) ?? -Infinity);
   return {
     onJoined(entity) {
-      const { exists } = machines.getInstances(entity.id).keys!.visit(entity.key!);
-      bytesBefore.set(entity, exists ? weighAtOnce(entity) : -Infinity);
+      const { id, key = '' } = entity;
+      if (machines.getInstances(id).keys?.visit(key).exists) bytesBefore.set(entity, weighAtOnce(entity));
     },
     inspect(outermost, log) {
       let addedBytes = 0;

@@ -112,13 +112,14 @@ export function rewriteRows(
   return used;
 }
 
+const formatKey = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);
+
 /** A unique index keeps the duplicates from before it was declared. Only a person can choose among them. */
 function noteDuplicates(table: TableRows, row: EncodedRow): void {
-  const format = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);
   for (const { entry, index } of table.listUniqueEntries(row)) {
     const other = table.findOtherHolder(entry, row.key);
     if (other === undefined) continue;
-    const problem = `${table.name}.index('${index}') is unique, but the older rows ${format(other)} and ${format(row.key)} share a key`;
+    const problem = `${table.name}.index('${index}') is unique, but the older rows ${formatKey(other)} and ${formatKey(row.key)} share a key`;
     table.draft.duplicates.push(`${problem}; change or delete one of them`);
   }
 }

@@ -152,8 +152,8 @@ export class TableRows {
     entries,
   }: Pick<EncodedRow, 'entries'>): readonly { readonly index: string; readonly entry: RowKey }[] {
     const { indexes } = this.field;
-    return Object.keys(indexes).flatMap((index) => {
-      if (!getConstraints(indexes[index]!).unique) return [];
+    return Object.entries(indexes).flatMap(([index, declaration]) => {
+      if (!getConstraints(declaration).unique) return [];
       const name = encodeKey(index, this.place);
       return entries.filter((entry) => entry.startsWith(name)).map((entry) => ({ index, entry }));
     });
