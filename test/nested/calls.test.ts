@@ -40,10 +40,14 @@ describe('a command that calls other entities', () => {
     expect(getBalances('ada', 'bob')).toEqual([100, 990]);
   });
 
-  it('cannot give a second command to an entity in the midst of one', () => {
+  it('cannot give a second command to an entity that is running one', () => {
     const { getBalances, purses } = openOffice();
-    expect(() => purses.get('ada').pay('ada', 30)).toThrow('purses["ada"] is in the midst of a command');
+    expect(() => purses.get('ada').pay('ada', 30)).toThrow('purses["ada"] is still running a command');
     expect(getBalances('ada')).toEqual([100]);
+  });
+
+  it('reads what it has written', () => {
+    expect(openOffice().office.renameAll(['new'], 'New')).toEqual(['New']);
   });
 
   it('receives copies', () => {

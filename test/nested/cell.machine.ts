@@ -70,7 +70,7 @@ export class Cell extends StateMachine {
   }
 }
 
-/** Has a hook, and so takes another path through a transaction. */
+/** Its hook makes it take another path through a transaction. */
 export class CachedCell extends Cell {
   @derived private wokenAt = 0;
 

@@ -196,8 +196,9 @@ export class Office extends StateMachine {
     return { count: page.count!, experts: page.items.map(({ entity }) => entity) };
   }
 
-  @cmd renameAll(members: string[], name: string): void {
+  @cmd renameAll(members: string[], name: string): string[] {
     for (const member of members) ref(Member, 'members', member).rename(name);
+    return members.map((member) => ref(Member, 'members', member).card().name);
   }
 
   @cmd spoil(member: string): string[] {

@@ -45,10 +45,10 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: each call wakes its own copy of an entity',
-    test: PROGRAMS,
+    test: CALLS,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
     find: 'known?.command.machine ?? this.#wake(bound, key);',
-    replace: 'this.#group.receivers && bound.instances.keys!.visit(key).wake();',
+    replace: 'bound.instances.keys!.visit(key).wake();',
   },
   {
     name: 'nested calls: an open snapshot contains later changes',
@@ -114,7 +114,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     replace: 'false',
   },
   {
-    name: 'nested calls: a rule refuses everybody during a build',
+    name: 'nested calls: a rule refuses all users during a build',
     test: BUILDS,
     file: `${MACHINE}/features/access/entity-access.ts`,
     find: 'if (isBuilding(thrown)) throw thrown;',
@@ -128,7 +128,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'nested calls: a receiver leaves its rolled-back caller behind',
+    name: 'nested calls: a receiver switches without its rolled-back caller',
     test: RELEASES,
     file: `${MACHINE}/replica/upgrades.ts`,
     find: 'this.#assertFitsRollbacks(table, switching);',

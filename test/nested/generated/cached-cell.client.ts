@@ -5,7 +5,7 @@ import type { CachedCell, Contents, Step } from '../cell.machine.js';
 import { TABLE } from './cached-cell.table.js';
 
 /**
- * Has a hook, and so takes another path through a transaction.
+ * Its hook makes it take another path through a transaction.
  * @see {@link CachedCell}
  */
 export class CachedCellClient extends MachineClient {

@@ -37,7 +37,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '1ab218a9',
+    '../office.machine.ts': 'ea73102f',
   },
 });
 export type Member = Source;

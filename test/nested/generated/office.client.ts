@@ -42,7 +42,7 @@ export class OfficeClient extends MachineClient {
   }
 
   /** @see {@link Office.renameAll} */
-  renameAll(members: string[], name: string): Promise<void> {
+  renameAll(members: string[], name: string): Promise<string[]> {
     return this.command('renameAll', [members, name]);
   }
 

@@ -11,12 +11,12 @@ export const Office: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f670e04d20ea',
+    id: '23111a7066b1',
     release: 1,
     fingerprint: {
       'command callWrongly': '5ad3e2974394',
       'command keep': '6c15b4793a75',
-      'command renameAll': '2761088c86b5',
+      'command renameAll': 'b5317955db27',
       'command spoil': 'e28cd523a93b',
       'command train': 'b4492a7a0ad6',
       'field kept': '4f23d948787b',
@@ -34,7 +34,7 @@ export const Office: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '1ab218a9',
+    '../office.machine.ts': 'ea73102f',
   },
 });
 export type Office = Source;

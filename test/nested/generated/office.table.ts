@@ -10,7 +10,7 @@ qry knows(member: string): boolean
 qry findByName(name: string): string | undefined
 qry peek(purse: string): number | string
 cmd train(members: string[], skill: string): { count: number; experts: string[] }
-cmd renameAll(members: string[], name: string): void
+cmd renameAll(members: string[], name: string): string[]
 cmd spoil(member: string): string[]
 cmd keep(member: string): void
 cmd callWrongly(machine: string, key: string): void

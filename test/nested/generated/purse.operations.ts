@@ -39,7 +39,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '1ab218a9',
+    '../office.machine.ts': 'ea73102f',
   },
 });
 export type Purse = Source;

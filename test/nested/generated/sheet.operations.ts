@@ -22,7 +22,7 @@ export const Sheet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '1ab218a9',
+    '../office.machine.ts': 'ea73102f',
   },
 });
 export type Sheet = Source;

@@ -20,7 +20,7 @@ export const Team: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../office.machine.ts': '1ab218a9',
+    '../office.machine.ts': 'ea73102f',
   },
 });
 export type Team = Source;

@@ -43,7 +43,7 @@ export class Profile extends StateMachine {
     this.edit(name, tags);
   }
 
-  /** Gives one name to two profiles, which no stored entry prevents. It must always fail. */
+  /** Assigns one name to two profiles, which no stored entry prevents. It must always fail. */
   @cmd share(other: string, name: string): void {
     open(other).edit(name, []);
     this.name = name;

@@ -28,7 +28,6 @@ export {
   type PlacementOptions,
   type Quotas,
   restoreBackup,
-  type RestoredErasures,
   type RestoreOptions,
   type RestoreResult,
   type ServerInterceptor,

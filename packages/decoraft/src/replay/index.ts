@@ -18,7 +18,6 @@
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
  */
-export type { RestoredErasures } from './erase-again.js';
 export type { DescribedCall, KeyDifference, OutputDifference } from '../state-machine/index.js';
 export { assertSnapshots } from './choose-history.js';
 export type { CandidateCode, CorrectedReplay, Span } from './corrected-replay.js';

@@ -48,7 +48,6 @@ export type { LogStore } from '../raft/index.js';
 export {
   type GroupMachines,
   restoreBackup,
-  type RestoredErasures,
   type RestoredGroup,
   type RestoreOptions,
   type RestoreProgress,

@@ -178,13 +178,13 @@ export class Upgrades {
     return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
   }
 
-  /** A machine that an operator has rolled back stays behind, so it may not fit the next release of another one. */
+  /** A machine that an operator has rolled back keeps its release, so it may not fit the next release of another one. */
   #assertFitsRollbacks(own: ActivatedOperations, switching: readonly MachineDefinition[]): void {
     const { activations } = this.#machines;
     for (const { machine } of activations.listed) {
       const other = activations.of(machine)!;
-      const staysBehind = other.activated.rollback && !switching.some((each) => each.machine === machine);
-      const link = staysBehind && (findBrokenLink(own, other) ?? findBrokenLink(other, own));
+      const isHeldBack = other.activated.rollback && !switching.some((each) => each.machine === machine);
+      const link = isHeldBack && (findBrokenLink(own, other) ?? findBrokenLink(other, own));
       if (!link) continue;
       const problem = `${other.name} is rolled back, and one of the two calls ${link.receiver}.${link.method} with other types`;
       throw new DecoraftError(

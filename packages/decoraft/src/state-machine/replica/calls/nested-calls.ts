@@ -255,7 +255,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     const name = `${bound.machine.name}[${JSON.stringify(key)}]`;
     // Its method may hold a value that it has read, and would then overwrite the change.
     if (known && this.#isRunning(known))
-      refuseCall(`${name} is in the midst of a command, and takes no second one; call its method on this`);
+      refuseCall(`${name} is still running a command, and takes no second one; call its method on this`);
     if (known?.command.isDestroyed) refuseCall(`this command has destroyed ${name}`);
     if (known) return known;
     const { maxChanged } = semantics.nestedCalls;

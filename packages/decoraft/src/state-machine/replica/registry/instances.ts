@@ -25,7 +25,7 @@ export interface Participant {
   prepare?(command: RunningCommand): void;
   /** Precedes the storing of rows and timers. */
   readonly beforeCommit?: (() => void) | undefined;
-  /** @param log Has the changes of the fields, unless the command has run without an undo log. */
+  /** @param log Contains the changes of the fields, unless the command has run without an undo log. */
   commit?(command: RunningCommand, log: UndoLog | undefined): void;
   rollBack?(): void;
 }
