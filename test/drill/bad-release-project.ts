@@ -9,8 +9,9 @@ export const FEES = [
   'Math.floor(cents / 300 + 0.5)',
 ] as const;
 
-const ACCOUNT = `
-import { cmd, qry, StateMachine, table } from 'decoraft';
+/** @param collector The code for the account that receives the fee. */
+const createAccount = (collector: string): string => `
+import { cmd, qry, ref, StateMachine, table } from 'decoraft';
 
 export class Account extends StateMachine {
   private cents = 0;
@@ -19,6 +20,10 @@ export class Account extends StateMachine {
   @cmd deposit(cents: number): void {
     const fee = ${FEES[0]};
     this.cents += cents - fee;
+    ${collector}.collect(fee);
+  }
+
+  @cmd({ internal: true }) collect(fee: number): void {
     this.totals.set('fees', (this.totals.get('fees') ?? 0) + fee);
   }
 
@@ -40,4 +45,8 @@ function readArguments() {
 }
 `;
 
-export const createProject = (): Project => new Project({ [SOURCE]: ACCOUNT, 'src/node.ts': NODE });
+/** @param hasTransfers Whether each account pays its fees to a partner: 0 to 1, 1 to 0, 2 to 3, and so on. */
+export function createProject(hasTransfers: boolean): Project {
+  const collector = hasTransfers ? "ref.asSystem(Account, 'accounts', String(Number(this.key) ^ 1))" : 'this';
+  return new Project({ [SOURCE]: createAccount(collector), 'src/node.ts': NODE });
+}

@@ -5,6 +5,7 @@
  * model.
  *
  * `--split-late` splits while the bad release runs. Each replay then repeats that split, which takes minutes.
+ * `--transfers` pays each fee to another account, in one transaction. Such a group cannot be split.
  * `--timeout` is the time limit of a call, in seconds: raise it on a computer that has other work.
  */
 import { deepStrictEqual, match, ok } from 'node:assert';
@@ -29,12 +30,13 @@ const { values } = parseArgs({
     accounts: { type: 'string', default: '100000' },
     timeout: { type: 'string', default: '10' },
     'split-late': { type: 'boolean' },
+    transfers: { type: 'boolean', default: false },
   },
 });
 const accounts = Array.from({ length: Number(values.accounts) }, (_, at) => at);
-ok(accounts.length > BUSY, `--accounts must be above ${BUSY}`);
+ok(accounts.length > BUSY && accounts.length % 2 === 0, `--accounts must be even, and above ${BUSY}`);
 const timeoutMs = 1_000 * Number(values.timeout);
-const project = createProject();
+const project = createProject(values.transfers);
 const peers = await freePeers();
 const addresses = Object.values(peers);
 const secret = createSecret();
@@ -50,6 +52,8 @@ const nodes = new Map<string, NodeProcess>();
 const admin = new ClusterAdmin({ addresses, secret, timeoutMs: 10 * timeoutMs });
 
 const getAmount = (account: number): number => 3_000 + (account % 3_000);
+const getPartner = (account: number): number => (values.transfers ? account ^ 1 : account);
+const paysWrongFee = (account: number): boolean => getAmount(account) % 300 === 150;
 const report = (text: string): void =>
   console.log(`${`${Math.round(performance.now() / 1_000)} s`.padStart(7)}  ${text}`);
 
@@ -89,10 +93,13 @@ class Load {
   }
 
   async assertBalance(account: number): Promise<void> {
-    const count = this.counts[account]!;
-    const fees = count * Math.round(getAmount(account) / 300);
+    const cents = this.counts[account]! * getAmount(account) - this.#sumFees(account);
     const stored = await this.#open(account).read<object>('read');
-    deepStrictEqual({ account, ...stored }, { account, cents: count * getAmount(account) - fees, fees });
+    deepStrictEqual({ account, ...stored }, { account, cents, fees: this.#sumFees(getPartner(account)) });
+  }
+
+  #sumFees(payer: number): number {
+    return this.counts[payer]! * Math.round(getAmount(payer) / 300);
   }
 }
 
@@ -144,7 +151,7 @@ async function deploy(release: number): Promise<void> {
 }
 
 async function causeDamage(load: Load): Promise<void> {
-  if (!values['split-late']) await splitGroup();
+  if (!values['split-late'] && !values.transfers) await splitGroup();
   await forAllAccounts((account) => load.deposit(account));
   project.replace(SOURCE, FEES[0], FEES[1]);
   await shell('npx decoraft release');
@@ -189,7 +196,7 @@ async function runsRelease(group: ClusterAdmin, release: number): Promise<boolea
 }
 
 async function followPage(load: Load): Promise<void> {
-  const damaged = accounts.filter((account) => getAmount(account) % 300 === 150);
+  const damaged = accounts.filter((account) => paysWrongFee(account) || paysWrongFee(getPartner(account)));
   await Promise.all([followStep(1), measureRollback(load)]);
   const listed = (await followStep(2)).match(/^accounts\/.*/gm);
   deepStrictEqual(listed, damaged.map((account) => `accounts/${account}`).toSorted());
