@@ -161,36 +161,34 @@ export class QueryRunner {
     onChange: () => void,
     checkAccess?: CheckAccess,
   ): WatchedResult | { outcome: Outcome } {
-    const { checker, live, machines } = this.#options;
+    const { checker, codec, live, machines } = this.#options;
     this.#options.rows.cache.trim();
     const call = machines.translate(received);
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
     // Callers share results, but each has its own check of the access, which depends on the state too.
-    return live.watchChecked(onChange, (listener) => {
+    return live.watchChecked(onChange, () => {
       const { bound, caller } = checker.admit('qry', call, checkAccess);
       const args = bound.parse(call.args, caller);
       bound.check(args);
-      return this.#watchAdmitted(bound, { ...call, args }, caller, listener);
+      const admitted = { ...call, args, caller: new QueryCaller(caller) };
+      if (!isIndex(bound.operation))
+        return (listener) => this.#watchMethod(bound, admitted, caller, listener);
+      const list = this.#openIndex(bound, bound.read(args), caller);
+      return (listener) =>
+        live.watch(bound.machine, admitted, listener, () => toKeptOutcome(codec.encode(list())));
     });
   }
 
-  #watchAdmitted(
+  #watchMethod(
     bound: BoundOperation,
-    call: Call,
+    call: Call & { readonly caller: QueryCaller },
     principal: Principal | undefined,
     onChange: () => void,
   ): WatchedResult {
     const { calls, codec, live } = this.#options;
     const { instances, operation } = bound;
-    const { args } = call;
-    const caller = new QueryCaller(principal);
-    if (isIndex(operation)) {
-      const list = this.#openIndex(bound, bound.read(args), principal);
-      return live.watch(bound.machine, { ...call, caller }, onChange, () =>
-        toKeptOutcome(codec.encode(list())),
-      );
-    }
+    const { args, caller } = call;
     const machine = instances.read(instances.keys && bound.read(args)[0]);
     const query = (self: RegisteredMachine, nested: NestedCalls): Uint8Array => {
       try {
@@ -200,7 +198,7 @@ export class QueryRunner {
         throw detachError(codec, thrown);
       }
     };
-    return live.watch(machine, { ...call, caller }, onChange, (reads) =>
+    return live.watch(machine, call, onChange, (reads) =>
       calls.runLocal(describeCommand(bound, machine.key, args, { principal }), () => {
         try {
           // After an interrupted try, an entity has another instance.

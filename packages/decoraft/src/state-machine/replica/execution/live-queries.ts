@@ -417,23 +417,26 @@ export class LiveResults {
   }
 
   /**
-   * Calls `checkAndWatch`, which checks the access of one caller, and then calls {@link watch} with its argument. The
-   * result also ends when anything changes that the check has read.
+   * Lets the result for one caller also end when anything changes that the check of its access has read.
+   *
+   * @param admit Checks the access, and returns a function that calls {@link watch}.
    */
-  watchChecked(onChange: () => void, checkAndWatch: (listener: () => void) => WatchedResult): WatchedResult {
+  watchChecked(onChange: () => void, admit: () => (listener: () => void) => WatchedResult): WatchedResult {
     const reads: Reads = new Map();
+    const watch = collectReads(reads, admit);
+    if (reads.size === 0) return watch(onChange);
     const listener = (): void => {
       unwatch();
       onChange();
     };
-    const result = collectReads(reads, () => checkAndWatch(listener));
-    const check = reads.size > 0 ? this.#add(reads) : undefined;
-    check?.listeners.add(listener);
+    const result = watch(listener);
+    const check = this.#add(reads);
+    check.listeners.add(listener);
     const unwatch = (): void => {
       result.unwatch(listener);
-      check?.unwatch(listener);
+      check.unwatch(listener);
     };
-    return { outcome: result.outcome, readCount: result.readCount + (check?.readCount ?? 0), unwatch };
+    return { outcome: result.outcome, readCount: result.readCount + check.readCount, unwatch };
   }
 
   /** Makes a running live query run again when an entity is created or removed. */
