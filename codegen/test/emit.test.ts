@@ -216,6 +216,7 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     documentation: undefined,
     members,
     schedules: [],
+    ancestors: [],
     admitsUsers: false,
     effects: [],
     impurities: [],
