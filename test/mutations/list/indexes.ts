@@ -34,7 +34,7 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a live page skips the access rule of its index',
     test: 'test/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/calls/run-query.ts',
-    find: 'bound.read(args), principal)',
+    find: 'bound.read(args), caller)',
     replace: 'bound.read(args), undefined)',
   },
   {
