@@ -11,12 +11,12 @@ import { join } from 'node:path/posix';
 import type { CurrentClass, LockedClass, LockedOperation } from '../lock/lock.js';
 import type { LinkModel } from '../model.js';
 
-/** A class of the project. One that the lock only remembers has no model. */
+/** A class of the project. It lacks `model` if this run has not read its source file. */
 type KnownClass = LockedClass & Partial<Pick<CurrentClass, 'model'>>;
 
 /**
- * @param classes All that the project has.
- * @param root The folder that their paths start from.
+ * @param classes All machines and services of the project.
+ * @param root The folder to which their paths are relative.
  */
 export function hashLinks(
   links: readonly LinkModel[],

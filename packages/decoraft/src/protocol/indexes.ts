@@ -71,7 +71,7 @@ export interface IndexPage<Entry extends AnyIndexEntry = IndexEntry<OrderedKey, 
   readonly next?: string;
   /** Set while the index lacks an entity, in any range, because its code threw when the index was built. */
   readonly isIncomplete?: true;
-  /** The number of all entries with the prefix, if the range has asked for it. */
+  /** The number of all entries with the prefix, if the range sets `count`. */
   readonly count?: number;
 }
 

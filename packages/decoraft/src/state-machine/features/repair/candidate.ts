@@ -10,8 +10,8 @@
  * the candidate would have sent differently is reported like another result: both have left the key, and stay
  * as they were.
  *
- * Machines that use `ref` or a unique index are the exception. A command of theirs may read any of their entities, so
- * all of those are copied at the beginning: the machine is *mirrored*. The candidate then repeats whole transactions,
+ * Machines that use `ref` or a unique index are the exception. Their commands may read any entity, so the candidate
+ * copies all entities at the beginning: such a machine is *mirrored*. The candidate then repeats whole transactions,
  * and `linked-keys.ts` notes which keys they have changed together.
  *
  * An operator may already have corrected a key by hand. The candidate repeats that correction although it has
@@ -241,7 +241,7 @@ export class Candidate {
     else if (this.#isSelected(address)) this.#shadow.copy(actual, address);
   }
 
-  /** The candidate needs all keys of a linked machine, also if the operator has only asked for some. */
+  /** The candidate needs all keys of a linked machine, even if the operator has selected only some. */
   #isSelected(address: Address): boolean {
     const { keys, releases } = this.#options;
     return (!!releases && this.#mirrored.has(address.machine)) || keys?.has(this.#getName(address)) !== false;

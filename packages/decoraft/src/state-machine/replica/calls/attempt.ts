@@ -37,7 +37,7 @@ import {
 /** One instance within an attempt. */
 export interface Change {
   readonly participant: Participant;
-  /** Has the pending rows, timers and messages. All commands that the attempt runs on this instance share it. */
+  /** Collects the pending rows, timers and messages of all commands that the attempt runs on this instance. */
   readonly command: RunningCommand;
   readonly fields: ProtectedFields;
   /** Whether its fields are final. Only its participant can still undo them then. */

@@ -229,7 +229,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
-  /** Returns the principal whom the receiver must admit, if any. */
+  /** Returns the user whose access to the receiver must be checked, or `undefined` if the call needs no check. */
   #findGuardedUser(isGuarded: boolean, access: unknown): Principal | undefined {
     const { caller, principal } = this.#root;
     if (!isGuarded || access === 'everybody' || this.#isInRule()) return undefined;
