@@ -140,7 +140,7 @@ export interface LinkModel extends Omit<Link, 'hash'> {
 /** Code that compiles, but cannot work as its author expects. */
 export interface Misuse {
   /** `index-option`: not a valid literal. `index-key-list`: an array of any length as one key. */
-  readonly code: 'ref-misplaced' | 'index-option' | 'index-key-list';
+  readonly code: 'ref-misplaced' | 'index-option' | 'index-key-list' | 'partitioned-literal';
   /** The member of the class. For the index of a table, that is `table.index`. */
   readonly member: string;
 }

@@ -43,6 +43,7 @@ export const PROBLEM_CODES = [
   'event-without-signature',
   'event-parameter',
   'index-signature',
+  'partitioned-literal',
   'index-option',
   'index-key-list',
   'ref-misplaced',

@@ -14,6 +14,7 @@ import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
+import { PARTITIONS } from './list/partitions.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
@@ -46,6 +47,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...NESTED_CALLS,
+  ...PARTITIONS,
   ...WORKFLOWS,
   ...SECRETS,
   ...SEMANTICS,

@@ -8,9 +8,13 @@ const TEXTS: Readonly<Record<Misuse['code'], Pick<Finding, 'message' | 'remedy'>
     remedy:
       'Call other entities from a @cmd, a @qry or the access rule. In a workflow, use this.call or this.query.',
   },
+  'partitioned-literal': {
+    message: 'has a value that the generator cannot read',
+    remedy: 'Write `static readonly partitioned = true`, or remove it.',
+  },
   'index-option': {
     message: 'has options that the generator cannot read',
-    remedy: `Write literals in the decorator: \`unique: true\`, and a \`countPrefix\` from 0 to ${MAX_COUNT_PREFIX}.`,
+    remedy: `Write literals in the decorator: \`unique: true\`, \`global: true\`, and a \`countPrefix\` from 0 to ${MAX_COUNT_PREFIX}.`,
   },
   'index-key-list': {
     message: 'has a list as its key, so only the first item of the list would find it',

@@ -13,7 +13,7 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a page includes entities that have moved',
     test: 'test/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/indexes/index-rows.ts',
-    find: 'if (this.#ownership.holds(entity) && !isOutdated)',
+    find: 'if (this.#ownership.holds(this.#machine, entity) && !isOutdated)',
     replace: 'if (!isOutdated)',
   },
   {

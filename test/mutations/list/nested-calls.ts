@@ -96,7 +96,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a split group takes a class that needs one group',
     test: RELEASES,
     file: `${MACHINE}/replica/upgrades.ts`,
-    find: 'this.#assertFitsGroup(runnable);',
+    find: "if (misfit) throw new DecoraftError('InvalidArgument', misfit);",
     replace: '',
   },
   {

@@ -89,7 +89,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     focus: 'subscribers',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
-    find: '        this.features.ownership.assertHolds(key);\n',
+    find: '        this.features.ownership.assertHolds(event.machine.id, key);\n',
     replace: '',
   },
   {
@@ -132,7 +132,7 @@ export const SPLITS: readonly Mutation[] = [
     title: 'lets no command overtake one that has not reached',
     point: 'C39',
     file: 'packages/decoraft/src/client/commands/command-executor.ts',
-    find: '    if (this.#isHeld) return;\n',
+    find: '    this.#keepOrder(child, client);\n',
     replace: '',
   },
   {

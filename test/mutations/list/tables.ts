@@ -134,8 +134,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a split misses the changes of rows that it has sent',
     file: `${FEATURES}/split/table-mover.ts`,
-    find: 'if (isSent && row',
-    replace: 'if (!isSent && row',
+    find: 'if (isSent && this',
+    replace: 'if (!isSent && this',
     test: 'test/tables/split.test.ts',
   },
   {

@@ -24,6 +24,7 @@ import { messages } from './messages.js';
 import { namedSubscriptions } from './named-subscriptions.js';
 import { oddValues } from './odd-values.js';
 import { owners } from './owners.js';
+import { partitions } from './partitions.js';
 import { pauses } from './pauses.js';
 import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
@@ -69,6 +70,7 @@ export const FEATURES: readonly Feature[] = [
   indexes,
   transactions,
   uniqueKeys,
+  partitions,
   workflows,
   sagas,
   sessions,

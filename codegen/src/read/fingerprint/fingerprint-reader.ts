@@ -10,7 +10,7 @@
  * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
-import { hashSource, INDEX_PART, toTableIndexPart } from 'decoraft/internal/protocol';
+import { hashSource, INDEX_PART, PARTITIONED_PART, toTableIndexPart } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
@@ -31,7 +31,7 @@ import { hasListAsEntityKey, hasListAsRowKey, listOptions, readIndexOptions } fr
 import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
 import { OpaqueModules } from './modules.js';
-import { hasEffects } from './syntax.js';
+import { hasEffects, unwrap } from './syntax.js';
 import { Unit, type UnitContext } from './unit.js';
 
 /** The empty name stands for the constructor. */
@@ -104,14 +104,20 @@ export class FingerprintReader {
       .filter(({ text }) => !text.startsWith(GENERATED_MARK))
       .map(({ fileName, text }) => [fileName, hashSource(text)]);
     const indexes = readIndexDeclarations(machine, members, bindings.checker);
+    const partitions = readPartitions(members);
     const links = listLinks(units, whole.units);
     return {
       fingerprint: {
         ...Object.fromEntries([...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash])),
         ...indexes.parts,
+        ...partitions.parts,
       },
       links,
-      misuses: [...indexes.misuses, ...(links.length > 0 ? findMisplacedRefs(machine, members, graph) : [])],
+      misuses: [
+        ...indexes.misuses,
+        ...partitions.misuses,
+        ...(links.length > 0 ? findMisplacedRefs(machine, members, graph) : []),
+      ],
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
       indexed: Object.fromEntries(
         [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),
@@ -270,6 +276,16 @@ function readIndexDeclarations(
       if (hasListAsRowKey(node, checker))
         misuses.push({ code: 'index-key-list', member: `${table}.${name}` });
   return { misuses, parts };
+}
+
+/** The same for `static partitioned`. The declaration of a subclass hides that of its base. */
+function readPartitions(members: Members) {
+  const declaration = members.find(PARTITIONED_PART).find(isStatic);
+  const value = declaration && ts.isPropertyDeclaration(declaration) ? declaration.initializer : undefined;
+  const text = declaration ? value && unwrap(value).getText() : 'false';
+  const isLiteral = text === 'true' || text === 'false';
+  const misuses: Misuse[] = isLiteral ? [] : [{ code: 'partitioned-literal', member: PARTITIONED_PART }];
+  return { misuses, parts: text === 'true' ? { [PARTITIONED_PART]: text } : undefined };
 }
 
 /** Code that runs at load time, with the variables that it reaches. */

@@ -1,5 +1,11 @@
 /** Reads the options of indexes, and finds a key that its author has probably meant as several keys. */
-import { COUNT_PART, type Fingerprint, MAX_COUNT_PREFIX, UNIQUE_PART } from 'decoraft/internal/protocol';
+import {
+  COUNT_PART,
+  type Fingerprint,
+  GLOBAL_PART,
+  MAX_COUNT_PREFIX,
+  UNIQUE_PART,
+} from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { readProperties } from '../table-reader.js';
 import { unwrap } from './syntax.js';
@@ -12,12 +18,14 @@ export function readIndexOptions(
   checker: ts.TypeChecker,
 ): Fingerprint | undefined {
   const unique = readLiteral(member, 'unique') ?? 'false';
+  const global = readLiteral(member, 'global') ?? 'false';
   const count = readLiteral(member, 'countPrefix');
   const isCountValid = count === undefined || (/^\d$/.test(count) && Number(count) <= MAX_COUNT_PREFIX);
-  if (!['true', 'false'].includes(unique) || !isCountValid || hasHiddenOptions(member, checker))
-    return undefined;
+  const areFlagsValid = [unique, global].every((flag) => flag === 'true' || flag === 'false');
+  if (!areFlagsValid || !isCountValid || hasHiddenOptions(member, checker)) return undefined;
   return {
     ...(unique === 'true' && { [UNIQUE_PART + name]: unique }),
+    ...(global === 'true' && { [GLOBAL_PART + name]: global }),
     ...(count !== undefined && { [COUNT_PART + name]: count }),
   };
 }
@@ -36,7 +44,7 @@ function hasHiddenOptions(member: ts.Node, checker: ts.TypeChecker): boolean {
   );
   return sources.some((source) => {
     const type = checker.getTypeAtLocation(source);
-    return ['unique', 'countPrefix'].some((option) => type.getProperty(option));
+    return ['unique', 'global', 'countPrefix'].some((option) => type.getProperty(option));
   });
 }
 

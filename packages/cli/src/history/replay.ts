@@ -6,6 +6,7 @@ import {
   getRootGroup,
   isIndex,
   LIST_KEYS,
+  machineId,
   MAX_LISTED_KEYS,
   toJson,
 } from 'decoraft/internal/protocol';
@@ -296,8 +297,9 @@ async function get(
       );
       const queries = choices.filter(({ operation }) => operation.kind === 'qry' && !isIndex(operation));
       const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
-      const { split } = replay.replica;
-      const holder = split.children.find((one) => one.group === split.findRoute(key));
+      const { machines, split } = replay.replica;
+      const route = split.findRoute({ machine: machines.translateId(machineId(machine)), key });
+      const holder = split.children.find((one) => one.group === route);
       if (holder) return { values: [], children: [holder] };
       const value = replay.query(machine, operation, args);
       return { values: [value], children: operation === LIST_KEYS.id ? split.children : [] };

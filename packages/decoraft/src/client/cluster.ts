@@ -470,6 +470,27 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
+   * Resolves when the messages of all commands that have returned so far have run, in all parts of a split group.
+   * Later queries of this client see their effects. It also covers the messages that those messages send, in chains
+   * of up to four.
+   *
+   * It does not wait for a message that cannot run yet, for example because its receiver is paused or its user has
+   * used up a quota. It reads each part at least twice, so call it once after several commands.
+   *
+   * @throws DecoraftError `Unavailable` if a part is down, or if messages are still pending after `timeoutMs`. They
+   *   still run later.
+   * @example
+   * ```ts
+   * await articles.get('hello').publish(['news']); // sends a message to the tag
+   * await cluster.waitForMessages();
+   * await tags.get('news').list(); // has the article
+   * ```
+   */
+  waitForMessages(options: Pick<CallOptions, 'signal' | 'timeoutMs'> = {}): Promise<void> {
+    return this.#guarded(options, () => this.root.waitForMessages(options));
+  }
+
+  /**
    * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends
    * with the session. From the first call on, a majority confirms every heartbeat of the session.
    *

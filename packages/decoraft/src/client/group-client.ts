@@ -1,10 +1,11 @@
-import { ByteWriter, DecoraftError, type Logger, type Resolvers } from '../base/index.js';
+import { ByteWriter, DecoraftError, getDetail, type Logger, type Resolvers } from '../base/index.js';
 import {
   checkIndexRange,
   type ChildGroup,
   compareKeys,
   type Consistency,
   findMovedTo,
+  getPartition,
   getSlot,
   GROUP_METHOD,
   groupServiceName,
@@ -12,6 +13,7 @@ import {
   type IndexPage,
   type IndexRange,
   LIST_KEYS,
+  machineId,
   MAX_LISTED_KEYS,
   mergePages,
   type PartPage,
@@ -21,11 +23,12 @@ import {
 import { decodeValue, encodeValue, methodId, serviceId } from '../rpc/index.js';
 import { CommandExecutor, type CommandExecutorOptions } from './commands/command-executor.js';
 import { settleWith } from './connection/call-tracker.js';
-import type { MachineCall, KeyRouter } from './connection/group-call.js';
+import type { CallTarget, KeyRouter, MachineCall } from './connection/group-call.js';
 import type { NodeRouter } from './connection/nodes.js';
 import type { CallOptions } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
+import { type Part, waitForMessages } from './message-wait.js';
 import { LivePages, type PageSource } from './reads/live-pages.js';
 import type { LiveSink, RunningQuery } from './reads/live-query.js';
 import { LiveStream } from './reads/live-stream.js';
@@ -51,6 +54,8 @@ export class GroupClient {
   /** From the root down to this client. */
   readonly #path: readonly GroupClient[];
   readonly #children: (ChildGroup & { readonly client: GroupClient })[] = [];
+  /** By the name of a machine, as far as replies have shown it. All clients of the tree share this map. */
+  readonly #isPartitioned: Map<string, boolean>;
 
   constructor(options: GroupClientOptions, ancestors: readonly GroupClient[] = []) {
     const [root] = ancestors;
@@ -60,6 +65,7 @@ export class GroupClient {
     });
     this.#options = options;
     this.#path = [...ancestors, this];
+    this.#isPartitioned = root ? root.#isPartitioned : new Map();
     this.nodes = options.nodes;
     this.commands = new CommandExecutor({
       ...options,
@@ -79,7 +85,7 @@ export class GroupClient {
       commands: this.commands,
       isRoot: !root,
       router: createRouter(({ events }) => events),
-      findChildren: (limits) => this.#describe('linearizable', limits),
+      findChildren: (targets, limits) => this.#findChildren(targets, limits),
     });
     if (options.ports.closed.aborted) this.events.close();
     else this.events.start();
@@ -91,8 +97,9 @@ export class GroupClient {
   }
 
   /** Returns the client of the deepest known group that has received the key of a call. */
-  find({ key }: Pick<MachineCall, 'key'>): GroupClient {
-    return key === undefined || this.#children.length === 0 ? this : this.#findSlot(getSlot(key));
+  find(target: CallTarget): GroupClient {
+    const slot = this.#children.length === 0 ? undefined : this.#getSlot(target);
+    return slot === undefined ? this : this.#findSlot(slot);
   }
 
   query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
@@ -121,6 +128,32 @@ export class GroupClient {
       DecoraftError.from(lastError),
     );
     await Promise.all(this.#children.map(({ client }) => client.awaitSettings(options, index)));
+  }
+
+  /** See `Cluster.waitForMessages`. */
+  waitForMessages(options: CallOptions): Promise<void> {
+    return waitForMessages(this.#toPart(), this.#options.ports.clock, options);
+  }
+
+  #toPart(): Part {
+    return {
+      describe: (options) => this.#describe('linearizable', options),
+      getChild: (child) => this.#addChild(child).#toPart(),
+    };
+  }
+
+  /** Returns `undefined` if the root must decide, because the slot depends on a class that no reply has described. */
+  #getSlot({ key, machine }: CallTarget): number | undefined {
+    if (key === undefined) return undefined;
+    const partition = getPartition(key, true);
+    const isPartitioned = this.#isPartitioned.get(machine);
+    if (partition !== key && isPartitioned === undefined) return undefined;
+    return getSlot(isPartitioned ? partition : key);
+  }
+
+  #isInRange(target: CallTarget, child: ChildGroup): boolean {
+    const slot = this.#getSlot(target);
+    return slot !== undefined && hasSlot(child, slot);
   }
 
   #findSlot(slot: number): GroupClient {
@@ -185,9 +218,30 @@ export class GroupClient {
   #follow(thrown: unknown, call: MachineCall): MachineCall | undefined {
     const child = findMovedTo(thrown);
     const key = call.key ?? call.args[0];
-    if (!child || typeof key !== 'string' || !hasSlot(child, getSlot(key))) return undefined;
+    if (!child || typeof key !== 'string') return undefined;
+    const isPartitioned = getDetail(thrown, 'isPartitioned') === true;
+    if (!hasSlot(child, getSlot(getPartition(key, isPartitioned)))) return undefined;
+    this.#addMachine(call.machine, isPartitioned);
     this.#addChild(child);
     return { ...call, key };
+  }
+
+  async #findChildren(targets: readonly CallTarget[], options: CallOptions): Promise<void> {
+    const { partitioned = [] } = await this.#describe('linearizable', options);
+    for (const { machine } of targets) this.#addMachine(machine, partitioned.includes(machineId(machine)));
+  }
+
+  #addMachine(machine: string, isPartitioned: boolean): void {
+    if (this.#isPartitioned.get(machine) === isPartitioned) return;
+    this.#isPartitioned.set(machine, isPartitioned);
+    for (const parent of this.#path[0]!.all)
+      for (const child of parent.#children) parent.#keepOrder(child, child.client);
+  }
+
+  /** Must be called when keys get a shorter route, on which their new commands could overtake the pending ones. */
+  #keepOrder(child: ChildGroup, client: GroupClient): void {
+    const pending = this.#path.flatMap(({ commands }) => commands.pending);
+    client.commands.holdUntil(pending.filter(({ call }) => this.#isInRange(call, child)));
   }
 
   #addChild(child: ChildGroup): GroupClient {
@@ -203,10 +257,7 @@ export class GroupClient {
       onNewCluster: undefined,
     };
     const client = new GroupClient(options, this.#path);
-    const pending = this.#path.flatMap(({ commands }) => commands.pending);
-    client.commands.holdUntil(
-      pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),
-    );
+    this.#keepOrder(child, client);
     this.#children.push({ ...child, client });
     return client;
   }

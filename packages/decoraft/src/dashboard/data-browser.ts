@@ -35,11 +35,12 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
       const inspectors = [...machines.registered()].map(({ id }) => machines.inspect(id)!);
       return listMachines(reader, inspectors, request);
     }
-    const inspector = machines.inspect(machines.translateId(machineId(name)));
+    const machine = machines.translateId(machineId(name));
+    const inspector = machines.inspect(machine);
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
     if (inspector.entities && key === undefined) return listEntities(inspector.entities, split, request);
-    const redirect = key && redirectToPart(split, key);
+    const redirect = key && redirectToPart(split.findHolder({ machine, key }));
     if (redirect) return redirect;
     let found: Entry | undefined = [name, reader.readState(inspector, key)];
     if (found[1] === undefined) return undefined;
@@ -51,8 +52,7 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
 }
 
 /** Returns the page of an entity that another part of a split group holds. */
-function redirectToPart(split: Replica['split'], key: string): Page | undefined {
-  const other = split.findHolder(key);
+function redirectToPart(other: string | undefined): Page | undefined {
   if (!other) return undefined;
   return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
 }

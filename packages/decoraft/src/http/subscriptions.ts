@@ -33,6 +33,7 @@ import {
   encodeSessionPositions,
   EventJoiner,
   type EventPosition,
+  getPartition,
   getSlot,
   GROUP_METHOD,
   type GroupInfo,
@@ -182,7 +183,7 @@ class EventFollower {
 
   /** Continues with the child that has received the entity. Returns false if there is none. */
   async #followSplit(): Promise<boolean> {
-    const { entity } = this.#options;
+    const { call, entity } = this.#options;
     if (entity === undefined) return false;
     const request = writeFreshness(new ByteWriter(), {
       consistency: 'linearizable',
@@ -190,7 +191,9 @@ class EventFollower {
       minIndex: 0,
     });
     const response = await this.#call(this.#holder, GROUP_METHOD.children, request.finish());
-    const child = (decodeValue(response) as SplitInfo).children.find((one) => hasSlot(one, getSlot(entity)));
+    const { children, partitioned = [] } = decodeValue(response) as SplitInfo;
+    const slot = getSlot(getPartition(entity, partitioned.includes(call.machine)));
+    const child = children.find((one) => hasSlot(one, slot));
     if (child) this.#holder = serviceId(groupServiceName(child.group));
     return child !== undefined;
   }

@@ -441,7 +441,7 @@ export interface GroupInfo {
   readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */
   readonly hasPendingUpgrades: boolean;
-  /** Set if a class keeps the group from being split, as in `accounts has the unique index byEmail`. */
+  /** Set if a class keeps the group from being split: its name, the reason and the remedy. */
   readonly splitObstacle?: string | undefined;
   /** A hash of the server's build, for as long as the server would hold back due work for a switch to it. */
   readonly awaitedBuild?: string;

@@ -263,6 +263,7 @@ export {
   MAY_HAVE_MOVED,
   readItemParts,
   type Receipt,
+  type QueueProgress,
   type SplitInfo,
   type SplitProposal,
   SLOT_COUNT,
@@ -300,6 +301,7 @@ export {
 } from './erasures.js';
 export * from './indexes.js';
 export * from './links.js';
+export * from './partitions.js';
 export * from './pages.js';
 export {
   ADVANCE,

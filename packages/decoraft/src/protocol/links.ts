@@ -6,6 +6,7 @@
 import { contractHash } from './contract.js';
 import { takesEntityKey } from './entities.js';
 import { UNIQUE_PART } from './indexes.js';
+import { hasPartitions, isLocalIndex } from './partitions.js';
 import type { Code, NamedTypes, Operation, OperationTable } from './schema.js';
 import { operationId } from './ids.js';
 
@@ -67,14 +68,19 @@ export function findBrokenLink(
 }
 
 /**
- * Returns the reason why a class needs all entities of its group in one log, as in `calls Account.deposit`. Returns
- * `undefined` if the class works in a split group.
+ * Returns the reason why a class needs all entities of its group in one log, and the remedy. The text follows the name
+ * of the machine. Returns `undefined` if the class works in a split group.
  */
 export function findSplitObstacle(table: Linked): string | undefined {
   const [link] = listLinks(table);
-  if (link) return `reaches ${link.receiver} with ref()`;
-  const [index] = listUniqueIndexes(table);
-  return index && `has the unique index ${index}`;
+  const index = listUniqueIndexes(table).find((name) => !isLocalIndex(table, name));
+  const problem = 'which needs all entities in one group';
+  const remedy = 'declare `static readonly partitioned = true` in a class of entities';
+  if (link && !hasPartitions(table))
+    return `reaches ${link.receiver} with ref(), ${problem}; ${remedy}, or send messages instead`;
+  if (!index) return undefined;
+  const toLocal = hasPartitions(table) ? 'remove its option `global`' : remedy;
+  return `has the unique index ${index}, ${problem}; ${toLocal}, or make the unique value the key of an entity`;
 }
 
 /** Returns the names of the unique indexes over the entities of a class. */

@@ -1,5 +1,5 @@
 /**
- * A split divides the entities of a group by the hashes of their keys, called slots. The groups form a tree:
+ * A split divides the entities of a group by the hashes of their partitions, called slots. The groups form a tree:
  * each child holds slots that its parent has held before. The root keeps the name that users know, the single
  * machines, the named subscriptions, and the life cycle of sessions. `state-machine/features/split/` has the algorithm.
  */
@@ -28,8 +28,8 @@ export interface ChildGroup extends SlotRange {
   readonly group: string;
 }
 
-/** Equal keys of different machines have the same slot, so they stay in one group. Never change this. */
-export const getSlot = (key: string): number => stableHash(key);
+/** Takes the result of `getPartition`, which for most classes is the key. Never change this. */
+export const getSlot = (partition: string): number => stableHash(partition);
 
 export const hasSlot = ({ from, to }: SlotRange, slot: number): boolean => from <= slot && slot < to;
 
@@ -47,10 +47,16 @@ export function assertNotChildGroup(group: string): void {
   throw new DecoraftError('InvalidArgument', message);
 }
 
-/** The call has had no effect, and never will in this group. Clients repeat it in the child. */
-export function createMovedError({ from, group, to }: ChildGroup): DecoraftError {
+/**
+ * The call has had no effect, and never will in this group. Clients repeat it in the child.
+ *
+ * @param isPartitioned Lets the client compute the slots of the machine that it has called.
+ */
+export function createMovedError({ from, group, to }: ChildGroup, isPartitioned: boolean): DecoraftError {
   const message = `the entity has moved to the group ${group}; call it with a generated client, which follows`;
-  return new DecoraftError('Moved', message, { data: { child: { group, from, to } } });
+  // Sessions store this error, so it must keep the bytes of 1.0.0-rc.2 for other classes.
+  const data = { child: { group, from, to }, ...(isPartitioned && { isPartitioned }) };
+  return new DecoraftError('Moved', message, { data });
 }
 
 /** Returns the child that an error of {@link createMovedError} names. */
@@ -70,6 +76,18 @@ export interface SplitInfo {
   readonly children: readonly ChildGroup[];
   /** Rises whenever the limits, machines or named subscriptions of the root change, and reach this group. */
   readonly settingsIndex: number;
+  /** The hashes of all names of the partitioned machines. 1.0.0-rc.2 has none. */
+  readonly partitioned?: readonly number[];
+  /** The messages that are ready to run here, and those that go to neighbours. Missing in 1.0.0-rc.2. */
+  readonly queues?: readonly QueueProgress[];
+}
+
+/** The items of a queue have rising numbers. */
+export interface QueueProgress {
+  /** No item has had a higher number yet. */
+  readonly added: number;
+  /** No item up to this number is still queued. */
+  readonly done: number;
 }
 
 /**

@@ -71,8 +71,8 @@ export class CommandExecutor {
   /** Sends the commands of the open session, if any. */
   #pipeline: CommandPipeline | undefined;
   #isOpening = false;
-  /** See {@link holdUntil}. */
-  #isHeld = false;
+  /** The calls of {@link holdUntil} that still wait. */
+  #holdCount = 0;
   /** The session that expired last, and the highest `order` among the commands for its successor. */
   #expired: { readonly session: number; lastOrder: number } | undefined;
 
@@ -110,17 +110,17 @@ export class CommandExecutor {
   }
 
   /**
-   * Sends nothing until these commands of other groups have settled, and then all in call order. Some of them
-   * will move here, and later commands must not overtake them. Must be called before the first command.
+   * Sends no new command until these commands of other groups have settled, and then all in call order. Some of them
+   * will move here, and later commands must not overtake them.
    */
   holdUntil(earlier: readonly PendingCommand[]): void {
-    this.#isHeld = true;
+    this.#holdCount += 1;
     void Promise.all(earlier.map((command) => command.whenSettled())).then(() => {
       for (const command of this.#queue.toArray().toSorted((left, right) => left.order - right.order)) {
         this.#queue.remove(command.queueEntry!);
         command.queueEntry = this.#queue.add(command);
       }
-      this.#isHeld = false;
+      this.#holdCount -= 1;
       return this.#advance();
     });
   }
@@ -270,7 +270,7 @@ export class CommandExecutor {
 
   /** Sends queued commands, after opening a session if necessary. */
   #advance(): void {
-    if (this.#isHeld) return;
+    if (this.#holdCount > 0) return;
     if (this.#pipeline) this.#pipeline.advance();
     else if (!this.#isOpening) void this.#openSession();
   }
@@ -311,6 +311,7 @@ export class CommandExecutor {
       session,
       window: this.#window,
       queue: this.#queue,
+      isHeld: () => this.#holdCount > 0,
       onRejected: (command, error) => this.#handleRejection(command, error, session),
       onReply: (command, reply) => this.#handleReply(command, reply),
       onExpired: (error) => this.#sessions.expire(session, error),

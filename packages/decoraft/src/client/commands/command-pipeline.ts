@@ -45,6 +45,8 @@ export interface CommandPipelineOptions extends GroupCallContext {
   readonly window: InFlightWindow;
   /** Commands without a sequence number, in call order; shared with the next session. */
   readonly queue: WaitQueue<PendingCommand>;
+  /** Whether the queued commands must wait. A call of `advance` follows when that ends. */
+  readonly isHeld: () => boolean;
   /** Settles a command that has failed in this session, and rejects or repeats it. */
   readonly onRejected: (command: PendingCommand, error: DecoraftError) => void;
   /** Settles a command with its reply. */
@@ -174,7 +176,7 @@ export class CommandPipeline {
   }
 
   get #hasUnsent(): boolean {
-    return this.#sentUpTo < this.#lastSequence || this.#options.queue.size > 0;
+    return this.#sentUpTo < this.#lastSequence || (this.#options.queue.size > 0 && !this.#options.isHeld());
   }
 
   /**
@@ -229,7 +231,7 @@ export class CommandPipeline {
       if (!command) this.#sentUpTo++;
       else return this.#wouldBeOutOfOrder(this.#sentUpTo + 1) ? undefined : command;
     }
-    const next = queue.first;
+    const next = this.#options.isHeld() ? undefined : queue.first;
     if (!next) return undefined;
     queue.remove(next.queueEntry!);
     next.sequence = ++this.#lastSequence;

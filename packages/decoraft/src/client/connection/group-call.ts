@@ -75,10 +75,13 @@ export interface GroupCallContext {
   readonly onNewCluster?: ((cluster: number) => void) | undefined;
 }
 
+/** The part of a call that selects its group after a split. */
+export type CallTarget = Pick<MachineCall, 'key' | 'machine'>;
+
 /** Finds the counterpart of an executor in another part of a split group. */
 export interface KeyRouter<Part> {
   /** Returns the one for the group that holds the key of a call, as far as this client is informed. */
-  find(call: Pick<MachineCall, 'key'>): Part;
+  find(call: CallTarget): Part;
   /**
    * Records the child that a `Moved` error names.
    *

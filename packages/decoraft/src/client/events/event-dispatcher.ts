@@ -30,13 +30,14 @@ import type { CommandExecutor } from '../commands/command-executor.js';
 import { SessionKeepAlive } from '../commands/session-keep-alive.js';
 import {
   addOperationNames,
+  type CallTarget,
   createCallArguments,
   encodeCall,
   getReplyValue,
   type GroupCallContext,
+  type KeyRouter,
   leaveNode,
   type MachineCall,
-  type KeyRouter,
 } from '../connection/group-call.js';
 import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
@@ -202,8 +203,8 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly router: KeyRouter<EventDispatcher>;
   /** Whether the heartbeats of this group keep the session alive. Otherwise they only acknowledge events. */
   readonly isRoot: boolean;
-  /** Resolves when the router has all children that the group had at the call. */
-  readonly findChildren: (options: CallOptions) => Promise<unknown>;
+  /** Resolves when the router finds these entities in the children that the group had at the call. */
+  readonly findChildren: (targets: readonly CallTarget[], options: CallOptions) => Promise<unknown>;
 }
 
 /**
@@ -272,11 +273,7 @@ export class EventDispatcher implements SubscriptionFeed {
     return [{ what: 'a leader to deliver events to subscriptions', details }];
   }
 
-  async unsubscribe(
-    id: SubscriptionId,
-    key: string | undefined,
-    timeoutMs = DEFAULT_TIMEOUT_MS,
-  ): Promise<void> {
+  async unsubscribe(id: SubscriptionId, target: CallTarget, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<void> {
     const { commands, findChildren, router } = this.#options;
     this.#forget(id);
     if (this.#subscriptions.size === 0) this.#reader.stop();
@@ -288,10 +285,10 @@ export class EventDispatcher implements SubscriptionFeed {
       subscription: id,
     }));
     // See `MAY_HAVE_MOVED`.
-    if (key === undefined || outcome.kind !== 'value' || outcome.value.length === 0) return;
-    if (router.find({ key }) === this) await findChildren({ timeoutMs });
-    const owner = router.find({ key });
-    if (owner !== this) await owner.unsubscribe(id, key, timeoutMs);
+    if (target.key === undefined || outcome.kind !== 'value' || outcome.value.length === 0) return;
+    if (router.find(target) === this) await findChildren([target], { timeoutMs });
+    const owner = router.find(target);
+    if (owner !== this) await owner.unsubscribe(id, target, timeoutMs);
   }
 
   /** Reopens the stream after the last received position, to fetch events that did not fit into a queue. */
@@ -350,7 +347,7 @@ export class EventDispatcher implements SubscriptionFeed {
       session = origin.session;
       return { kind: 'subscribe', origin, ...encodeCall(call, args) };
     };
-    subscription.key = call.key;
+    subscription.target = call;
     this.#registering++;
     try {
       const reply = await commands.submit(call, options, createProposal, args);
@@ -400,7 +397,8 @@ export class EventDispatcher implements SubscriptionFeed {
     while (this.#missing.size > 0) {
       const missing = [...this.#missing];
       const session = commands.session;
-      const failure = await findChildren({ timeoutMs: MAX_INT32 }).then(
+      const targets = missing.flatMap(([id]) => this.#subscriptions.get(id)?.target ?? []);
+      const failure = await findChildren(targets, { timeoutMs: MAX_INT32 }).then(
         () => undefined,
         (thrown: unknown) => DecoraftError.from(thrown),
       );
@@ -408,7 +406,7 @@ export class EventDispatcher implements SubscriptionFeed {
         const subscription = this.#subscriptions.get(id);
         this.#missing.delete(id);
         if (!subscription) continue;
-        const owner = router.find(subscription);
+        const owner = router.find(subscription.target);
         this.#forget(id);
         if (owner === this) subscription.end(failure ?? error);
         else
@@ -427,7 +425,7 @@ export class EventDispatcher implements SubscriptionFeed {
       const { position, value } = record;
       this.#options.seen.noteIndex(position.index);
       subscription.push({ position, bytes: value.length, value: () => decodeValue(value) });
-    } else if (record.code === 'NotFound' && subscription.key !== undefined) {
+    } else if (record.code === 'NotFound' && subscription.target.key !== undefined) {
       if (this.#missing.size === 0) void this.#findMissing();
       this.#missing.set(record.subscription, new DecoraftError(record.code, record.message));
       subscription.setLive(false);
@@ -436,7 +434,7 @@ export class EventDispatcher implements SubscriptionFeed {
       subscription.end(new DecoraftError(record.code, record.message));
       // The group keeps events for a refused subscription until it is removed.
       if (record.code === 'PermissionDenied')
-        this.unsubscribe(record.subscription, subscription.key).catch(() => undefined);
+        this.unsubscribe(record.subscription, subscription.target).catch(() => undefined);
     }
   }
 

@@ -6,6 +6,7 @@ import {
   type EventPosition,
   type SubscriptionId,
 } from '../../protocol/index.js';
+import type { CallTarget } from '../connection/group-call.js';
 import { StatusTracker } from '../connection/status-tracker.js';
 
 /**
@@ -97,7 +98,7 @@ export interface QueuedEvent {
 
 /** The event source of a {@link ClientSubscription}. */
 export interface SubscriptionFeed {
-  unsubscribe(id: SubscriptionId, key: string | undefined, timeoutMs?: number): Promise<void>;
+  unsubscribe(id: SubscriptionId, target: CallTarget, timeoutMs?: number): Promise<void>;
   /** Acknowledges all consumed events now. Never rejects. */
   acknowledge(): Promise<void>;
   /** The queue has space again for events that were left on the cluster. */
@@ -112,8 +113,8 @@ export interface SubscriptionFeed {
 export class ClientSubscription implements Subscription<unknown> {
   readonly #registered = createDeferred<void>();
   readonly #ended = createDeferred<DecoraftError | undefined>();
-  /** The key of the entity whose events it receives. Set before its registration. */
-  key: string | undefined;
+  /** The machine or entity whose events it receives. Set before its registration. */
+  target: CallTarget = { machine: '' };
   #feed: SubscriptionFeed;
   #id: SubscriptionId | undefined;
   #queue: QueuedEvent[] = [];
@@ -236,7 +237,7 @@ export class ClientSubscription implements Subscription<unknown> {
 
   /** Never rejects. Outlasts outages, like the session: an abandoned consumer would block all others. */
   async #unsubscribe(id: SubscriptionId): Promise<void> {
-    await this.#feed.unsubscribe(id, this.key, MAX_INT32).catch(() => undefined);
+    await this.#feed.unsubscribe(id, this.target, MAX_INT32).catch(() => undefined);
   }
 
   /**
@@ -271,7 +272,7 @@ export class ClientSubscription implements Subscription<unknown> {
     if (this.#end) return;
     this.end();
     await this.#registered.promise.catch(() => undefined);
-    if (this.#id !== undefined) await this.#feed.unsubscribe(this.#id, this.key);
+    if (this.#id !== undefined) await this.#feed.unsubscribe(this.#id, this.target);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

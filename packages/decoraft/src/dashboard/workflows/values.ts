@@ -1,6 +1,6 @@
 /** The fields and conversions that the pages of a workflow share. */
 import { keyToBytes } from '../../base/index.js';
-import type { RunError } from '../../protocol/index.js';
+import { machineId, type RunError } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
 import { getStuckMs, type Journal, type Replica, type Step } from '../../state-machine/index.js';
 import type { AnyMachine, DashboardPage } from '../dashboard.js';
@@ -39,8 +39,9 @@ export function selectColumns(columns: Table['columns'], rows: Table['rows']): T
 /**
  * A part of a split group only has routes to its neighbours, so the linked page may link to a further part.
  */
-export function linkToRun({ split }: Replica, machine: string, id: string): DashboardLink {
-  return { group: split.findHolder(id), machine, path: [RUNS, id] };
+export function linkToRun({ machines, split }: Replica, machine: string, id: string): DashboardLink {
+  const group = split.findHolder({ machine: machines.translateId(machineId(machine)), key: id });
+  return { group, machine, path: [RUNS, id] };
 }
 
 /** Returns the values that apply to a run in its state. */

@@ -92,7 +92,7 @@ export class RepairService {
       caller,
     );
     if (outcome.kind === 'value') return { kind: decodeValue(outcome.value) as RepairStatus, index };
-    if (outcome.code === 'Moved') return { kind: 'moved', group: split.findRoute(repairs[0]!.key)! };
+    if (outcome.code === 'Moved') return { kind: 'moved', group: split.findRoute(repairs[0]!)! };
     return { kind: 'refused', reason: outcome.message };
   }
 
@@ -116,7 +116,7 @@ export class RepairService {
       return result === 'differs' ? { kind: 'refused', reason: DIFFERS } : undefined;
     } catch (thrown) {
       const { code, message } = DecoraftError.from(thrown);
-      if (code === 'Moved') return { kind: 'moved', group: replica.split.findRoute(repair.key)! };
+      if (code === 'Moved') return { kind: 'moved', group: replica.split.findRoute(repair)! };
       return { kind: 'refused', reason: message };
     }
   }
@@ -132,6 +132,7 @@ function checkLinked({ replica }: RaftNode, repairs: readonly RepairProposal[]):
   // A member of 1.0.0-rc.2 could not read the entry.
   if (!replica.semantics.commands.hasDigests)
     return refuse('linked repairs wait for the upgrade of all nodes');
-  if (replica.features.ownership.hasNeighbours) return refuse('a split group cannot repair keys together');
+  if (new Set(repairs.map((repair) => replica.split.findRoute(repair))).size > 1)
+    return refuse('a split has separated the linked keys; correct them with commands');
   return undefined;
 }

@@ -30,9 +30,18 @@ export class SplitService {
     const node = getStartedNode(this.#host);
     await this.#queries.waitUntilFresh(node, { ...readFreshness(new ByteReader(payload)), calls: [] }, call);
     await node.snapshots.whenRestored();
-    const { appliedIndex: index, split } = node.replica;
+    const { appliedIndex: index, messages, split } = node.replica;
     const { children, settingsIndex } = split.state;
-    return encodeValue({ cluster: node.cluster, index, children, settingsIndex } satisfies SplitInfo);
+    const partitioned = split.listPartitioned();
+    const queues = [messages.progress, split.messageProgress];
+    return encodeValue({
+      cluster: node.cluster,
+      index,
+      children,
+      settingsIndex,
+      partitioned,
+      queues,
+    } satisfies SplitInfo);
   }
 
   async #deliver(payload: Uint8Array): Promise<Uint8Array> {

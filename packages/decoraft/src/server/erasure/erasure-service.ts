@@ -107,7 +107,7 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
         throw new DecoraftError('NotFound', message);
       }
       checkEntityKey(name, key);
-      const exists = split.holds(key) && store.readRecord(key) !== undefined;
+      const exists = split.holds(store.machine.id, key) && store.readRecord(key) !== undefined;
       return { machine: store.machine.id, exists, isRun: isWorkflow(store.machine.table) };
     },
     listOwnerAddresses: (principal: string) => listOwnerAddresses(replica, principal),

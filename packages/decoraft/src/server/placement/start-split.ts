@@ -30,13 +30,8 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
     const message = `cannot split ${parent} during an upgrade; release the upgrades, and wait until all nodes run the same build`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  if (info.splitObstacle) {
-    const problem = `cannot split ${parent}: ${info.splitObstacle}, which needs all entities in one group`;
-    throw new DecoraftError(
-      'InvalidArgument',
-      `${problem}; use messages instead, or give each tenant a group of its own`,
-    );
-  }
+  if (info.splitObstacle)
+    throw new DecoraftError('InvalidArgument', `cannot split ${parent}: ${info.splitObstacle}`);
   return (await view.connectToTable(TIMEOUT_MS)).split(parent, info.lastIndex);
 }
 

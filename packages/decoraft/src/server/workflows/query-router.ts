@@ -1,6 +1,6 @@
 import { createRefusal, type Logger, ThrottledLogger } from '../../base/index.js';
 import { getLeaderNode, type GroupHost } from '../../host/index.js';
-import { GROUP_METHOD, isChildGroup } from '../../protocol/index.js';
+import { GROUP_METHOD, isChildGroup, machineId } from '../../protocol/index.js';
 import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { StepQuery, StepReply } from '../../state-machine/index.js';
@@ -65,7 +65,8 @@ export class QueryRouter {
     if (!replica.split.isChild && isChildGroup(this.#host.group))
       throw createRefusal('Unavailable', `the group ${this.#host.group} has not received its keys yet`);
     replica.split.assertReady();
-    const neighbour = replica.split.findRoute(query.key);
+    const machine = replica.machines.translateId(machineId(query.machine));
+    const neighbour = replica.split.findHolder({ machine, key: query.key });
     if (neighbour !== undefined) return this.#forward(neighbour, query);
     const read = (): StepReply => replica.workflows.query(query);
     const work = this.#mayBeRepeated(state.term) ? () => containment.runRetry(read) : read;

@@ -87,6 +87,12 @@ export interface IndexConstraints {
 
 export interface IndexOptions extends IndexConstraints {
   /**
+   * In a class with `static readonly partitioned = true`, each key must begin with the partition of its entity,
+   * unless this is true. Clients can list a global index, but partitioned classes cannot read it with `ref`. If it
+   * is also `unique`, its group cannot be split. Must be a literal.
+   */
+  readonly global?: boolean;
+  /**
    * The users that may list the index, whatever the `access` of the class. By default none: only the secret and the
    * roles `decoraft:backend` and `decoraft:admin` may. A refused call fails with `PermissionDenied`.
    *

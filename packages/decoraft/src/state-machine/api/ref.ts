@@ -59,16 +59,18 @@ export interface Ref extends CreateRef {
  * `input` schemas do not apply, and its method may be `internal`. An entity that does not exist has its initial
  * fields, and its first command creates it.
  *
- * One call may read 1,000 other entities, change 100, and nest 8 levels deep. A group whose classes use `ref` cannot
- * be split.
+ * One call may read 1,000 other entities, change 100, and nest 8 levels deep.
+ *
+ * A class with `static readonly partitioned = true` only reaches its own partition: the keys that equal its own up
+ * to the first slash. A split keeps those together. If any other class uses `ref`, its group cannot be split.
  *
  * @param type The class of the receiver. Only gives the names and types of its methods.
  * @param machine The name under which the receiver is registered with `entities(…)`.
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
- *   `PermissionDenied`. They throw `InvalidArgument` above a limit, for a command in a query, and for a command of an
- *   entity whose own command is still running. They throw `Unavailable` while an index is being built, or while the
- *   active release of the receiver does not fit the caller. No query can catch that error, and live queries, timers
- *   and messages wait.
+ *   `PermissionDenied`. They throw `InvalidArgument` above a limit, outside of the partition, for a command in a
+ *   query, and for a command of an entity whose own command is still running. They throw `Unavailable` while an index
+ *   is being built, or while the active release of the receiver does not fit the caller. No query can catch that
+ *   error, and live queries, timers and messages wait.
  * @example
  * ```ts
  * @cmd transfer(to: string, cents: number): void {

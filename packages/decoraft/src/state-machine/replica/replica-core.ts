@@ -48,7 +48,7 @@ import {
   toErrorOutcome,
 } from './common/entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
-import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
+import { assertNeedsNoKeys, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './registry/instances.js';
 import { MachineRegistry } from './registry/machine-registry.js';
 import { OwnSnapshots } from './registry/own-snapshots.js';
@@ -247,7 +247,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       const instances = feature.host?.(machine);
       if (instances) return instances;
     }
-    assertNoIndexes(machine.newest);
+    assertNeedsNoKeys(machine.newest);
     return undefined;
   }
 
@@ -785,7 +785,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       const parameters = event.read(proposal.args);
       if (event.instances.keys) {
         const key = parameters[0] as string;
-        this.features.ownership.assertHolds(key);
+        this.features.ownership.assertHolds(event.machine.id, key);
         if (this.#principal) this.features.guard?.checkSubscriber(proposal, key, this.#principal);
       }
       this.effects.addNotices(this.subscriptions.subscribe(id, proposal, parameters));

@@ -3,6 +3,7 @@ import {
   encodeOperationTable,
   findBrokenLink,
   findSplitObstacle,
+  hasPartitions,
   type MachineDefinition,
   type MachineId,
   type UpgradeMachinesProposal,
@@ -194,11 +195,17 @@ export class Upgrades {
     }
   }
 
-  #assertFitsGroup({ name, table }: RegisteredMachine): void {
-    const obstacle = this.#options.features.ownership.hasNeighbours && findSplitObstacle(table);
-    if (!obstacle) return;
-    const problem = `${name} ${obstacle}, which needs all entities in one group, but this group is split`;
-    throw new DecoraftError('InvalidArgument', `${problem}; use messages instead, and release again`);
+  /** Describes why this group cannot run a class, because it is split. */
+  findMisfit(table: ActivatedOperations): string | undefined {
+    const { hasNeighbours, isReady } = this.#options.features.ownership;
+    if (!hasNeighbours) return undefined;
+    const active = this.#machines.activations.of(table.activated.machine);
+    // A new part must be able to follow its parent.
+    const movesKeys = active && isReady && hasPartitions(active) !== hasPartitions(table);
+    const obstacle = movesKeys
+      ? 'changes `partitioned`, which would move its keys; keep that as it is, or register the class under a new name'
+      : findSplitObstacle(table);
+    return obstacle && `this group is split, but ${table.name} ${obstacle}`;
   }
 
   #switch(
@@ -219,7 +226,8 @@ export class Upgrades {
     const method = encode ? `the corrected snapshot of ${name}` : `the migration of ${name}`;
     const migration = { machine: runnable, method, isLarge: true };
     try {
-      this.#assertFitsGroup(runnable);
+      const misfit = this.findMisfit(table);
+      if (misfit) throw new DecoraftError('InvalidArgument', misfit);
       this.#assertFitsRollbacks(table, switching);
       instances.beforeSwitch(runnable !== machine.active);
       const isReused = !before && this.#machines.removals.has(id);

@@ -277,6 +277,8 @@ export const VERSION_6 = {
     /** A step stops adding changed rows at this size of the queue. */
     rowChangeBytes: 4 * MIB,
     rowsPerItem: 1_000,
+    /** A step ends after this many reads that have found rows of partitions that stay. */
+    skippingReadsPerStep: 8,
     /** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
     handOverBytes: 64 * MIB,
     /** With more changed entities or rows, the copy starts again, because its child is probably down. */

@@ -66,7 +66,11 @@ export class EntityAccess implements Feature, Guard {
       return assertAllowed({ instance, key, name }, method, caller);
     const instances = machines.getInstances(call.machine);
     // Subscribers still receive the last events of an entity that is gone.
-    if (method.kind === 'sub' && !(features.ownership.holds(key) && instances.keys!.exists(key))) return;
+    if (
+      method.kind === 'sub' &&
+      !(features.ownership.holds(call.machine, key) && instances.keys!.exists(key))
+    )
+      return;
     calls.runLocal(describeRule(instances.read(key), key, caller), () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);

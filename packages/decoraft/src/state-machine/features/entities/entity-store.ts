@@ -19,7 +19,7 @@
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
-import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
+import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import type { CacheBudget, MachineRows } from '../../../rows/index.js';
 import { CallFailed, type UserCall, type UserCalls } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
@@ -137,7 +137,7 @@ export class EntityStore {
    * @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`.
    */
   load(key: unknown): Entity {
-    if (typeof key === 'string') this.#options.ownership.assertHolds(key);
+    if (typeof key === 'string') this.#options.ownership.assertHolds(this.machine.id, key);
     const cached = this.#cache.get(key as string);
     if (this.#queried !== undefined) this.#countQuery(this.#cache.get(this.#queried));
     this.#queried = undefined;
@@ -249,7 +249,9 @@ export class EntityStore {
   listFailed(limit: number): readonly string[] {
     const { getBehaviour, ownership } = this.#options;
     try {
-      return this.#rows.listFailed(getBehaviour(), limit).filter((key) => ownership.holds(key));
+      return this.#rows
+        .listFailed(getBehaviour(), limit)
+        .filter((key) => ownership.holds(this.machine.id, key));
     } catch {
       // Monitoring must continue after the disk has failed.
       return [];
@@ -315,7 +317,7 @@ export class EntityStore {
     // Entities that have moved stay stored for a while.
     for (let last = after; keys.length < MAX_LISTED_KEYS && ownership.holdsAnyKey;) {
       const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
-      keys.push(...page.filter((key) => ownership.holds(key)));
+      keys.push(...page.filter((key) => ownership.holds(this.machine.id, key)));
       if (page.length < MAX_LISTED_KEYS) break;
       last = page.at(-1)!;
     }
@@ -349,8 +351,10 @@ export class EntityStore {
 
   /** Removes an entity that another group holds now. Returns false if it is still here. */
   discardIfMoved(key: string): boolean {
-    if (this.#options.ownership.holds(key)) return false;
+    if (this.#options.ownership.holds(this.machine.id, key)) return false;
     this.replace(key, undefined);
+    // The split deletes the rows of other classes as one range.
+    if (hasPartitions(this.machine.table)) this.#options.tables.destroy({ ...this.machine, key });
     return true;
   }
 
@@ -361,7 +365,9 @@ export class EntityStore {
 
   /** Returns at least the `limit` timers that fire next, in any order. Wakes no entity. */
   listTimers(limit: number): readonly (Timer & { readonly key: string })[] {
-    const keys = this.#rows.listScheduled(limit).filter((key) => this.#options.ownership.holds(key));
+    const keys = this.#rows
+      .listScheduled(limit)
+      .filter((key) => this.#options.ownership.holds(this.machine.id, key));
     return keys.flatMap((key) => {
       const { header } = this.#cache.get(key) ?? decodeRecord(this.#rows.get(key)!);
       const next = header.timers.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, limit);

@@ -65,7 +65,7 @@ export class Cleanups implements Feature {
       if (!store?.machine.instance.beforeErasure) continue;
       const { name } = store.machine;
       const hash = hashString(`${machine}/${key}`);
-      if (!replica.features.ownership.holds(key) || !store.readRecord(key)) {
+      if (!replica.features.ownership.holds(machine, key) || !store.readRecord(key)) {
         const code = this.#errorCodes.get(hash);
         if (code) failures.push({ machine: name, key, error: `${code}: ${EARLIER}` });
         continue;

@@ -31,7 +31,7 @@ export function exportEntity(
   { key, machine }: EntityAddress,
 ): ExportedEntity | undefined {
   const { codec, features, machines } = replica;
-  features.ownership.assertHolds(key);
+  features.ownership.assertHolds(machine, key);
   const store = findStore(replica, machine);
   const record = store?.readRecord(key);
   if (!store || !record) return undefined;
@@ -75,7 +75,7 @@ export function exportRows(
   after: string | undefined,
 ): RowPage {
   const { calls, features, tables } = replica;
-  features.ownership.assertHolds(key);
+  features.ownership.assertHolds(machine, key);
   const active = findStore(replica, machine)?.machine;
   if (!active?.tables.includes(table)) return { json: '[]', next: undefined };
   return calls.runLocal({ machine: active, method: `an export of ${active.name}`, key }, () => {

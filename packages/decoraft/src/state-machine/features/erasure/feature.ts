@@ -177,7 +177,7 @@ export class Erasures implements Feature {
     const { effects, features, live, options, subscriptions, tables } = this.#replica;
     const { key, machine } = address;
     const store = findStore(this.#replica, machine);
-    if (!store || !features.ownership.holds(key)) return;
+    if (!store || !features.ownership.holds(machine, key)) return;
     const record = store.readRecord(key);
     if (record) {
       const journal = readJournal(store, decodeRecord(record).state);
@@ -216,7 +216,7 @@ export class Erasures implements Feature {
   #leaveEntity({ key, machine }: EntityAddress, { hasPrincipal }: Matcher): void {
     const { features, live, options } = this.#replica;
     const store = findStore(this.#replica, machine);
-    const record = features.ownership.holds(key) ? store?.readRecord(key) : undefined;
+    const record = features.ownership.holds(machine, key) ? store?.readRecord(key) : undefined;
     if (!store || !record) return;
     options.onIntervention?.({ machine, key }, 'erased one of its writers');
     const { header, state } = decodeRecord(record);

@@ -124,7 +124,9 @@ export function scanEntities(
     const { id: machine, name, table } = store.machine;
     if ((after && machine < after.machine) || (isRunsOnly && !isWorkflow(table))) continue;
     for (const key of store.listStored(machine === after?.machine ? after.key : '', KEYS_PER_PAGE)) {
-      const record = replica.features.ownership.holds(key) ? store.readRecord(key) : undefined;
+      const record = replica.features.ownership.holds(store.machine.id, key)
+        ? store.readRecord(key)
+        : undefined;
       const relation = record && findRelation(replica, matcher, { store, key, ...decodeRecord(record) });
       if (relation) findings.push({ machine, key, name, relation });
       count += 1;

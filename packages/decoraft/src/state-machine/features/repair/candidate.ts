@@ -133,6 +133,14 @@ interface Tracked extends Address {
   undoneCount: number;
 }
 
+/** The machines of which the candidate has all entities of one part. */
+interface Mirror {
+  /** The `Removal.count` of each machine when its entities were copied. */
+  readonly machines: Map<MachineId, number>;
+  /** The revision of the part's activations for which {@link Candidate.followLinks} has run. */
+  readonly revision: number;
+}
+
 /** Follows the replays of all parts of one group. A parent must have handed over before its child begins. */
 export class Candidate {
   /** The code that runs, by the ID of its machine. */
@@ -146,10 +154,7 @@ export class Candidate {
   #change: RunningCommand | undefined;
   #sinceMs = 0;
   readonly #links = new LinkedKeys();
-  /** The `Removal.count` of each mirrored machine when its entities were copied. */
-  readonly #mirrored = new Map<MachineId, number>();
-  /** The revision of the actual activations for which {@link followLinks} has run. */
-  #revision = -1;
+  readonly #mirrors = new WeakMap<EntityReplica, Mirror>();
 
   /** @param replica See {@link Shadow}. */
   constructor(replica: EntityReplica, options: CandidateOptions) {
@@ -207,22 +212,26 @@ export class Candidate {
   /** Mirrors the machines that the active releases link. Must follow each entry. Yields like {@link begin}. */
   *followLinks(actual: EntityReplica): Generator<void> {
     const { activations } = actual.machines;
-    // A split group has no links.
-    if (activations.revision === this.#revision || actual.features.ownership.hasNeighbours) return;
-    this.#revision = activations.revision;
+    const { machines: mirrored = new Map<MachineId, number>(), revision } = this.#mirrors.get(actual) ?? {};
+    if (activations.revision === revision || !actual.features.ownership.isReady) return;
+    this.#mirrors.set(actual, { machines: mirrored, revision: activations.revision });
     const classes = activations.listed.map(({ machine: id }) => ({ id, table: activations.of(id)! }));
     for (const { id, name } of this.#addLinkedMachines(classes)) {
       const removalCount = countRemovals(actual, id);
-      if ((this.#mirrored.get(id) ?? removalCount) !== removalCount)
+      if ((mirrored.get(id) ?? removalCount) !== removalCount)
         throw new DecoraftError(
           'InvalidArgument',
           `an operator has removed the linked machine ${name}; choose a later --from`,
         );
-      if (this.#mirrored.has(id)) continue;
+      if (mirrored.has(id)) continue;
       this.#shadow.adoptSemantics(actual);
       if (activations.of(id)) yield* this.#mirror(actual, id);
-      this.#mirrored.set(id, removalCount);
+      mirrored.set(id, removalCount);
     }
+  }
+
+  #isMirrored(actual: EntityReplica, machine: MachineId): boolean {
+    return this.#mirrors.get(actual)?.machines.has(machine) ?? false;
   }
 
   *#mirror(actual: EntityReplica, machine: MachineId): Generator<void> {
@@ -238,18 +247,20 @@ export class Candidate {
     const { key, machine } = address;
     if (!isMirrored || key === undefined) this.#shadow.copy(actual, address);
     else if (this.#options.releases) this.#shadow.mirror(actual, { machine, key });
-    else if (this.#isSelected(address)) this.#shadow.copy(actual, address);
+    else if (this.#isSelected(actual, address)) this.#shadow.copy(actual, address);
   }
 
   /** The candidate needs all keys of a linked machine, even if the operator has selected only some. */
-  #isSelected(address: Address): boolean {
+  #isSelected(actual: EntityReplica, address: Address): boolean {
     const { keys, releases } = this.#options;
-    return (!!releases && this.#mirrored.has(address.machine)) || keys?.has(this.#getName(address)) !== false;
+    return (
+      (!!releases && this.#isMirrored(actual, address.machine)) || keys?.has(this.#getName(address)) !== false
+    );
   }
 
   /** Continues from the actual state of a key. Returns whether it was tracked. */
   #forget(actual: EntityReplica, address: Address): boolean {
-    if (this.#mirrored.has(address.machine)) this.#copy(actual, address, true);
+    if (this.#isMirrored(actual, address.machine)) this.#copy(actual, address, true);
     return this.#tracked.delete(this.#getName(address));
   }
 
@@ -259,7 +270,7 @@ export class Candidate {
     if (nested.length === 0 || followed.length === 0) return;
     this.#links.link(followed.map((address) => this.#getName(address)));
     // The entry that activates a link may already run a message that uses it.
-    const isComplete = [root, ...nested].every(({ machine }) => this.#mirrored.has(machine));
+    const isComplete = [root, ...nested].every(({ machine }) => this.#isMirrored(actual, machine));
     for (const address of followed) {
       const tracked = this.#track(actual, address);
       if (!tracked) continue;
@@ -422,9 +433,9 @@ export class Candidate {
     this.#shadow.adoptSemantics(actual);
     const name = this.#getName(address);
     const known = this.#findCurrent(actual, name);
-    if (known || !this.#isSelected(address) || !isValidKey(key)) return known;
+    if (known || !this.#isSelected(actual, address) || !isValidKey(key)) return known;
     this.#assertNotOlder(actual, machine);
-    if (key === undefined || !this.#mirrored.has(machine)) this.#shadow.copy(actual, address);
+    if (key === undefined || !this.#isMirrored(actual, machine)) this.#shadow.copy(actual, address);
     const tracked: Tracked = {
       machine,
       key,
@@ -560,7 +571,7 @@ export class Candidate {
     const getRemedy = (): Remedy => {
       if (!hasOtherState && (keepsTimers || !hasOtherTimers)) return { kind: 'none' };
       if (key === undefined || !header) return { kind: 'impossible', reason: SINGLE };
-      const reason = tracked.gap ?? this.#findUnselectedLinks(linked);
+      const reason = tracked.gap ?? this.#findUnselectedLinks(linked) ?? this.#findMovedLink(actual, linked);
       if (reason !== undefined) return { kind: 'impossible', reason };
       const target = { ...header, timers: keepsTimers ? storedTimers : withOwners(ownTimers, actualTimers) };
       return findRemedy({
@@ -600,6 +611,16 @@ export class Candidate {
     return `transactions have changed it together with ${missing.slice(0, MAX_NAMED_KEYS).join(', ')}${more}; add those to --keys`;
   }
 
+  /** Keys of different partitions may have been linked before their classes declared partitions. */
+  #findMovedLink(actual: EntityReplica, linked: readonly string[]): string | undefined {
+    if (!actual.features.ownership.hasNeighbours) return undefined;
+    const moved = linked.find((name) => {
+      const other = this.#tracked.get(name);
+      return other && !holds(actual, other);
+    });
+    return moved && `a split has separated it from the linked key ${moved}; correct both with commands`;
+  }
+
   /** States of two versions cannot be compared, so the candidate first migrates that of the cluster. */
   #readActual(actual: EntityReplica, address: Address): Image {
     if (!this.#needsMigration(actual, address.machine)) return readImage(actual, address);
@@ -635,7 +656,9 @@ function* visitAll(
 function holds({ features, machines }: EntityReplica, { key, machine }: Address): boolean {
   const { ownership } = features;
   return (
-    ownership.isReady && !!machines.activations.of(machine) && (key === undefined || ownership.holds(key))
+    ownership.isReady &&
+    !!machines.activations.of(machine) &&
+    (key === undefined || ownership.holds(machine, key))
   );
 }
 

@@ -61,7 +61,12 @@ export function planRollback(replica: ReplicaCore, request: RollbackRequest): re
     const planned = switches.find(({ definition }) => definition.machine === active.activated.machine);
     return planned ? toActivatedOperations(planned.definition) : active;
   });
-  return switches.map((planned) => refuseBrokenLinks(planned, tables));
+  return switches.map((planned) => refuseMisfit(replica, refuseBrokenLinks(planned, tables)));
+}
+
+function refuseMisfit({ upgrades }: ReplicaCore, { definition, step }: PlannedSwitch): PlannedSwitch {
+  const refusal = upgrades.findMisfit(toActivatedOperations(definition));
+  return { definition, step: refusal ? { ...step, refusal } : step };
 }
 
 /** Refuses a switch after which a caller would not fit its receiver. @param tables All machines after the rollback. */

@@ -76,6 +76,8 @@ export interface MessageItem {
   readonly release: number;
   /** Not part of `bytes`, because parts upgrade one by one, and the receiver may still have nodes of rc.2. */
   readonly attribution?: Attribution;
+  /** Set if the class of the receiver has partitions. A part on the way may not have activated that class yet. */
+  readonly isPartitioned?: boolean;
 }
 
 /** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */

@@ -1,12 +1,5 @@
 import { ByteReader, ByteWriter, hasAttribution, withAttribution } from '../../../base/index.js';
-import {
-  type Call,
-  checkArguments,
-  type ChildGroup,
-  getSlot,
-  hasSlot,
-  type Lane,
-} from '../../../protocol/index.js';
+import { type Call, checkArguments, type ChildGroup, hasSlot, type Lane } from '../../../protocol/index.js';
 import type { Message } from '../../replica/common/delivery.js';
 import { readMessage, writeMessage } from '../../replica/messages/message.js';
 import type { Backlogs } from './backlogs.js';
@@ -43,7 +36,8 @@ export class MessageRouter {
     const { actor = '', followsSharedTimer = false, owner = '' } = principal ?? {};
     const extra = principal &&
       hasAttribution(principal) && { attribution: { actor, owner, followsSharedTimer } };
-    this.#split.send(neighbour, { kind: 'message', bytes, release, ...extra }, lane);
+    const routing = this.#split.isPartitioned(message.machine) && { isPartitioned: true };
+    this.#split.send(neighbour, { kind: 'message', bytes, release, ...extra, ...routing }, lane);
     if (lane === 'messages') this.#backlogs.noteQueued(neighbour, message);
     if (lane === 'messages' && message.principal?.quotas)
       this.#replica.quotas.onForward?.(message.principal, bytes.length);
@@ -51,14 +45,16 @@ export class MessageRouter {
 
   /** Sends the mailboxes of a new child with its state, so that no later message overtakes them. */
   sendPending(child: ChildGroup): void {
-    for (const message of this.#replica.messages.extract((key) => hasSlot(child, getSlot(key))))
-      this.forward(child.group, message, 'state');
+    const moving = this.#replica.messages.extract((machine, key) =>
+      hasSlot(child, this.#split.getSlot(machine, key)),
+    );
+    for (const message of moving) this.forward(child.group, message, 'state');
   }
 
   /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, from: string): string | undefined {
     const message = this.#read(item);
-    const next = this.#split.findRoute(message.key);
+    const next = this.#split.findRoute(message, item.isPartitioned);
     if (next !== undefined) {
       if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
       this.#split.send(next, item, 'messages');

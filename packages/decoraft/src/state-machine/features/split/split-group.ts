@@ -3,20 +3,29 @@ import {
   type ChildGroup,
   compareKeys,
   createMovedError,
+  getPartition,
   getRootGroup,
   getSlot,
+  hasPartitions,
   hasSlot,
   type Lane,
   type MachineId,
+  machineId,
   MAX_PART_BYTES,
+  type QueueProgress,
   type SessionId,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { Backlog } from '../../replica/common/delivery.js';
+import type { Address, Backlog } from '../../replica/common/delivery.js';
+import type { MachineRegistry } from '../../replica/registry/machine-registry.js';
 import type { Ownership } from '../../replica/registry/seams.js';
 import type { LimitsSource } from '../../replica/sessions/sessions.js';
 import type { Item, RootItem } from './items.js';
 import { createSplitState, type Link, type SplitState } from './split-state.js';
+
+interface Core extends LimitsSource {
+  readonly machines: MachineRegistry;
+}
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
 export class SplitGroup implements Omit<
@@ -26,9 +35,9 @@ export class SplitGroup implements Omit<
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
   readonly #codec: ValueCodec;
-  readonly #core: LimitsSource;
+  readonly #core: Core;
 
-  constructor(codec: ValueCodec, core: LimitsSource) {
+  constructor(codec: ValueCodec, core: Core) {
     this.#codec = codec;
     this.#core = core;
   }
@@ -63,17 +72,45 @@ export class SplitGroup implements Omit<
     return this.state.purge !== undefined;
   }
 
-  holds(key: string): boolean {
-    return !this.hasNeighbours || hasSlot(this.state, getSlot(key));
+  /** See `SplitInfo.queues`. */
+  get messageProgress(): QueueProgress {
+    const { lastNumber, links } = this.state;
+    const oldest = links.flatMap(({ lane, outgoing }) => (lane === 'messages' ? outgoing.slice(0, 1) : []));
+    return { added: lastNumber, done: Math.min(lastNumber, ...oldest.map(({ number }) => number - 1)) };
   }
 
-  assertHolds(key: string): void {
+  isPartitioned(machine: MachineId): boolean {
+    return hasPartitions(this.#core.machines.activations.of(machine));
+  }
+
+  /** See `SplitInfo.partitioned`. */
+  listPartitioned(): readonly MachineId[] {
+    const { activations } = this.#core.machines;
+    return activations.listed
+      .filter(({ machine }) => this.isPartitioned(machine))
+      .flatMap(({ machine }) => activations.of(machine)!.names?.map(machineId) ?? machine);
+  }
+
+  getSlot(machine: MachineId, key: string): number {
+    return getSlot(getPartition(key, this.isPartitioned(machine)));
+  }
+
+  holds(machine: MachineId, key: string): boolean {
+    return !this.hasNeighbours || hasSlot(this.state, this.getSlot(machine, key));
+  }
+
+  holdsPartition(partition: string): boolean {
+    return !this.hasNeighbours || hasSlot(this.state, getSlot(partition));
+  }
+
+  assertHolds(machine: MachineId, key: string): void {
     if (!this.hasNeighbours) return;
     this.assertReady();
-    const slot = getSlot(key);
+    const isPartitioned = this.#isPartitionedForQueries(machine);
+    const slot = getSlot(getPartition(key, isPartitioned));
     if (hasSlot(this.state, slot)) return;
     const child = this.#findChild(slot);
-    throw child ? createMovedError(child) : this.createRootError('hold this key');
+    throw child ? createMovedError(child, isPartitioned) : this.createRootError('hold this key');
   }
 
   assertReady(session?: SessionId): void {
@@ -91,16 +128,18 @@ export class SplitGroup implements Omit<
     return new DecoraftError('InvalidArgument', message);
   }
 
-  findRoute(key: string | undefined): string | undefined {
+  findRoute({ key, machine }: Address, isPartitioned = this.isPartitioned(machine)): string | undefined {
     const parent = this.state.parent || undefined;
     if (key === undefined || !this.hasNeighbours) return parent;
-    const slot = getSlot(key);
+    const slot = getSlot(getPartition(key, isPartitioned));
     return hasSlot(this.state, slot) ? undefined : (this.#findChild(slot)?.group ?? parent);
   }
 
   /** Returns the neighbour that can show an entity; `undefined` if this group can. */
-  findHolder(key: string): string | undefined {
-    return this.isReady ? this.findRoute(key) : this.state.parent;
+  findHolder(entity: Address): string | undefined {
+    return this.isReady
+      ? this.findRoute(entity, this.#isPartitionedForQueries(entity.machine))
+      : this.state.parent;
   }
 
   /** Returns whether the queue to a neighbour has room for another item. */
@@ -122,7 +161,7 @@ export class SplitGroup implements Omit<
 
   noteChange(machine: MachineId, key: string): void {
     const { copy } = this.state;
-    if (!copy?.hasBegun || !hasSlot(copy.child, getSlot(key))) return;
+    if (!copy?.hasBegun || !hasSlot(copy.child, this.getSlot(machine, key))) return;
     const { changed, cursor } = copy;
     if (cursor && (machine - cursor.machine || compareKeys(key, cursor.after)) > 0) return;
     this.addChange(changed, machine, key);
@@ -178,6 +217,12 @@ export class SplitGroup implements Omit<
       link.isOutdated ||= !this.hasRoom(group, 'state');
       if (!link.isOutdated) this.send(group, item);
     }
+  }
+
+  /** A query may precede the activation of a new machine. It then runs the class of this build. */
+  #isPartitionedForQueries(machine: MachineId): boolean {
+    const { machines } = this.#core;
+    return hasPartitions(machines.activations.of(machine) ?? machines.find(machine)?.active.table);
   }
 
   #findChild(slot: number): ChildGroup | undefined {

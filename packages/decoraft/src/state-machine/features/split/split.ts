@@ -18,13 +18,7 @@
  * bytes, is `server/placement/courier.ts`.
  */
 import { DecoraftError, hash128 } from '../../../base/index.js';
-import {
-  type ChildGroup,
-  getSlot,
-  hasSlot,
-  type MachineId,
-  SEMANTICS_MACHINE,
-} from '../../../protocol/index.js';
+import { type ChildGroup, hasSlot, type MachineId, SEMANTICS_MACHINE } from '../../../protocol/index.js';
 import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
 import type { EntityStore } from '../entities/entity-store.js';
@@ -105,7 +99,8 @@ export class Splitter {
     this.#sendChanges(copy, this.#rules.changesPerStep, () => link.outgoingBytes < stepBytes);
     if (copy.cursor) {
       const hasMore = this.#visit(copy.cursor, (store, key) => {
-        if (hasSlot(copy.child, getSlot(key))) this.#sendEntity(copy.child, store, key);
+        if (hasSlot(copy.child, this.#split.getSlot(store.machine.id, key)))
+          this.#sendEntity(copy.child, store, key);
         return link.outgoingBytes < 2 * stepBytes;
       });
       if (!hasMore) copy.cursor = undefined;
@@ -203,8 +198,9 @@ export class Splitter {
     if (copy.changed.size + copy.changedRows.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, ...moved } = subscriptions.extract((key) => {
-      if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
-      return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
+      const { machine } = parseEventPrefix(key);
+      if (!this.#replica.entities.stores.has(machine)) return false;
+      return hasSlot(child, this.#split.getSlot(machine, parseEventParameters(key)[0] as string));
     });
     const erasures = [...this.#replica.erasures.memory.encode()];
     const isSwept = this.#rules.reportsSweeps && !this.tables.isSweeping;

@@ -1,15 +1,20 @@
 import { bytesToKey, keyToBytes, type RowChange, type RowKey, type RowRange } from '../../../base/index.js';
-import { type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
-import { toSlotRows } from '../../replica/tables/layout.js';
+import { hasSlot, type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
+import { readEntityKey, readOwner, toSlotRows } from '../../replica/tables/layout.js';
 import type { TableStore } from '../../replica/tables/table-store.js';
 import type { CopyItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import { type Copy, parseChange } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
+const ALL_SLOTS = { from: 0, to: SLOT_COUNT };
+
 /**
  * Moves the rows of the entities' tables, apart from their records. A row that changes after it was sent is sent
  * again, so the size of a table does not matter. The child reads none before it has all.
+ *
+ * Rows are sorted by the hash of their entity's whole key. So the rows that move form one range, unless their class
+ * has partitions. For such a class, the copy reads all rows, and each entity deletes its own when it is purged.
  */
 export class TableMover {
   readonly #replica: SplittableReplica;
@@ -29,19 +34,23 @@ export class TableMover {
   sendNext(copy: Copy, hasRoom: () => boolean): void {
     const { child, rowCursor: cursor } = copy;
     if (!cursor) return;
-    const { from, to } = toSlotRows(child);
+    const { rowsPerItem, skippingReadsPerStep } = this.#replica.semantics.splits;
+    let skippingReads = 0;
     for (const { id, rows } of this.#listStores()) {
+      const { from, to } = toSlotRows(this.#split.isPartitioned(id) ? ALL_SLOTS : child);
       if (id > cursor.machine) Object.assign(cursor, { machine: id, after: '' });
       while (id === cursor.machine) {
         const next = rows.list(
           { from: cursor.after ? `${cursor.after}\0` : from, to },
-          this.#replica.semantics.splits.rowsPerItem,
+          rowsPerItem,
           MAX_PART_BYTES,
         );
         if (next.length === 0) break;
-        this.#send(copy, id, next);
+        const moving = next.filter(([row]) => this.#isMoving(copy, id, row));
+        if (moving.length > 0) this.#send(copy, id, moving);
+        if (moving.length < next.length) skippingReads += 1;
         cursor.after = next.at(-1)![0];
-        if (!hasRoom()) return;
+        if (!hasRoom() || skippingReads >= skippingReadsPerStep) return;
       }
     }
     copy.rowCursor = undefined;
@@ -52,10 +61,16 @@ export class TableMover {
     if (emptied && row >= emptied.from && row < emptied.to) this.#emptied.delete(machine);
     const { copy } = this.#split.state;
     if (!copy?.hasBegun || !this.#replica.entities.stores.has(machine)) return;
-    const { from, to } = toSlotRows(copy.child);
     const cursor = copy.rowCursor;
     const isSent = !cursor || (machine === cursor.machine ? row <= cursor.after : machine < cursor.machine);
-    if (isSent && row >= from && row < to) this.#split.addChange(copy.changedRows, machine, row);
+    if (isSent && this.#isMoving(copy, machine, row)) this.#split.addChange(copy.changedRows, machine, row);
+  }
+
+  #isMoving({ child }: Copy, machine: MachineId, row: RowKey): boolean {
+    const isPartitioned = this.#split.isPartitioned(machine);
+    const { from, to } = toSlotRows(isPartitioned ? ALL_SLOTS : child);
+    if (row < from || row >= to) return false;
+    return !isPartitioned || hasSlot(child, this.#split.getSlot(machine, readEntityKey(readOwner(row))!));
   }
 
   sendChanges(copy: Copy, hasRoom: () => boolean): void {
@@ -93,6 +108,7 @@ export class TableMover {
   removeSome(slot: number): boolean {
     const { from, to } = toSlotRows({ from: slot, to: SLOT_COUNT });
     for (const store of this.#listStores()) {
+      if (slot > 0 && this.#split.isPartitioned(store.id)) continue;
       const emptied = this.#emptied.get(store.id);
       const rest = { from: emptied?.from === from ? emptied.to : from, to };
       const last = store.deleteFirst(rest, this.#replica.semantics.splits.rowsPerItem).at(-1);

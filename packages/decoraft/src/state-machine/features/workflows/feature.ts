@@ -125,7 +125,7 @@ export class Workflows implements Feature {
    */
   findJournal(machine: MachineId, id: string): Journal | undefined {
     const { features, machines } = this.#core;
-    if (!features.ownership.holds(id)) return undefined;
+    if (!features.ownership.holds(machine, id)) return undefined;
     const { instance } = machines.getInstances(machine).read(id);
     return instance instanceof Workflow ? getJournal(instance) : undefined;
   }

@@ -40,6 +40,7 @@ import type { Visit } from '../registry/instances.js';
 import type { BoundOperation } from '../registry/operation.js';
 import type { Features, RuleRunner } from '../registry/seams.js';
 import type { Attempt, Change } from './attempt.js';
+import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { type Origin, type Receivers, refuseCall } from './receivers.js';
 
 export interface NestingGroup extends SemanticsSource {
@@ -64,7 +65,7 @@ export interface Root extends Origin {
 }
 
 /** The method or rule that is running. */
-interface Frame extends Origin {
+interface Frame extends Origin, PartitionedCaller {
   readonly kind: 'command' | 'query' | 'access rule';
   /** The frames of commands around this one count too: their entities take no further command. */
   readonly outer: Frame | undefined;
@@ -119,10 +120,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
-  runRule<Result>(machine: RegisteredMachine, decide: (instance: StateMachine) => Result): Result {
+  runRule<Result>(
+    machine: RegisteredMachine,
+    decide: (instance: StateMachine) => Result,
+    partition?: string,
+  ): Result {
     const sources = createFixedSources(this.#group.time, this);
     return runInRealm(findRealm(machine.instance), sources, () =>
-      this.#enter('access rule', machine, ({ instance }) => decide(instance)),
+      this.#enter('access rule', machine, ({ instance }) => decide(instance), partition),
     );
   }
 
@@ -141,6 +146,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
       if (operation.kind === 'cmd' && this.#frame.kind !== 'command')
         refuseCall(`${where} is a command, which no ${this.#frame.kind} may call`);
       checkEntityKey(target.machine, key);
+      assertReachesEntity(this.#frame, bound.machine, key);
       const { calls, codec } = this.#group;
       const copies = [key, ...args.map((arg) => copyValue(codec, arg))];
       const values = checkArguments(operation, bound.types, copies, where);
@@ -155,6 +161,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     return this.#guard(() => {
       const { instances, machine: receiver } = this.#group.receivers.findAny(this.#frame, machine);
       checkEntityKey(machine, key);
+      assertReachesEntity(this.#frame, receiver, key);
       this.#group.live.dependOnEntity(receiver.id, key);
       const change = this.#findChange(receiver, key);
       if (change && change !== this.#attempt?.first) return !change.command.isDestroyed;
@@ -296,13 +303,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     kind: Frame['kind'],
     machine: RegisteredMachine,
     work: (self: RegisteredMachine) => Result,
+    partition?: string,
   ): Result {
     const { live, tables } = this.#group;
     const outer = this.#frame;
     const self = live.observeEntity(machine);
     const open = this.#findChange(machine, machine.key)?.command.tables ?? tables.open(machine);
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
-    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth };
+    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, partition };
     try {
       return open ? open.run(machine.instance, () => work(self)) : work(self);
     } finally {
@@ -348,6 +356,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   #openIndex(bound: BoundOperation, range: IndexRange, isGuarded: boolean) {
     const { indexes } = this.#group;
     const { id } = bound.machine;
+    assertReachesIndex(this.#frame, bound, range.prefix);
     const user = this.#findGuardedUser(isGuarded, indexes.getAccess(bound));
     if (user) indexes.checkAccess(bound.machine, bound.name, range, user, this);
     const pending: PendingEntries[] = [];

@@ -4,6 +4,7 @@ import {
   BUNDLE_PART,
   createBuildingError,
   findBrokenLink,
+  hasPartitions,
   isSystemMachine,
   isWorkflow,
   LIST_KEYS,
@@ -48,7 +49,8 @@ export class Receivers {
   /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
   findOperation(origin: Origin, target: RefTarget): BoundOperation {
     const { features, machines } = this.#group;
-    if (features.ownership.hasNeighbours) refuseCall('this group is split; send a message instead');
+    if (features.ownership.hasNeighbours && !hasPartitions(origin.machine.table))
+      refuseCall('this group is split; send a message instead');
     if (machines.activations.revision !== this.#revision) this.#found.clear();
     this.#revision = machines.activations.revision;
     const id = `${origin.isLogged} ${origin.machine.id} ${target.method} ${target.machine}`;

@@ -124,6 +124,10 @@ export class QueryRunner {
     const { calls, indexes, machines } = this.#options;
     const { machine: active, name, where } = bound;
     const range = args[0] as IndexRange;
+    const own = indexes.machines.get(active.id)!;
+    // Only the part that holds a partition can run the rule, which may read its entities.
+    const redirect = own.findRedirect(name, range);
+    if (redirect) return () => redirect;
     const rule = { machine: active, method: `the access rule of ${where}`, principal };
     // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
     for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : [])
@@ -132,7 +136,7 @@ export class QueryRunner {
           indexes.checkAccess(machine, name, range, principal!, rules),
         ),
       );
-    const index = indexes.machines.get(active.id)!.open(name, where);
+    const index = own.open(name, where);
     return () => index.readPages(range)[0]!;
   }
 

@@ -12,7 +12,13 @@
  * - `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
  */
 import { DecoraftError, type Principal } from '../../../base/index.js';
-import { type IndexRange, isIndex, type MachineId } from '../../../protocol/index.js';
+import {
+  findIndexPartition,
+  hasPartitions,
+  type IndexRange,
+  isIndex,
+  type MachineId,
+} from '../../../protocol/index.js';
 import type { BoundOperation } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
@@ -23,11 +29,14 @@ import type { RuleRunner } from '../registry/seams.js';
 
 const MAX_NAMED_KEYS = 20;
 
-/** @throws DecoraftError `InvalidArgument` if a single machine has an `@index`, which only entities can have. */
-export function assertNoIndexes({ table }: RegisteredMachine): void {
+/** @throws DecoraftError `InvalidArgument` if a single machine has an `@index` or partitions, which only entities can have. */
+export function assertNeedsNoKeys({ table }: RegisteredMachine): void {
   const index = table.operations.find(isIndex);
-  if (!index) return;
-  const message = `${table.machine}.${index.name} is an index over entities; register the class with entities(${table.machine})`;
+  if (!index && !hasPartitions(table)) return;
+  const problem = index
+    ? `${index.name} is an index over entities`
+    : 'partitioned divides the keys of entities';
+  const message = `${table.machine}.${problem}; register the class with entities(${table.machine})`;
   throw new DecoraftError('InvalidArgument', message);
 }
 
@@ -64,7 +73,8 @@ export class EntityIndexes {
     caller: Principal,
     rules: RuleRunner,
   ): void {
-    rules.runRule(machine, () => assertMayList(machine, index, range, caller));
+    const partition = findIndexPartition(machine.table, index, range.prefix);
+    rules.runRule(machine, () => assertMayList(machine, index, range, caller), partition);
   }
 
   getStatus(maxFailed: number): readonly IndexStatus[] {

@@ -2,6 +2,7 @@ import { areEqualBytes, DecoraftError, NO_BYTES, type RowKey, type RowRange } fr
 import {
   checkIndexRange,
   type IndexRange,
+  type MachineId,
   MAX_PAGE_BYTES,
   parseCursors,
   type PartItem,
@@ -53,8 +54,15 @@ export class IndexRows {
   readonly #rows: WatchedRows;
   readonly #unwatched: Pick<MachineRows, 'find'>;
   readonly #ownership: Ownership;
+  readonly #machine: MachineId;
 
-  constructor(rows: WatchedRows, unwatched: Pick<MachineRows, 'find'>, ownership: Ownership) {
+  constructor(
+    machine: MachineId,
+    rows: WatchedRows,
+    unwatched: Pick<MachineRows, 'find'>,
+    ownership: Ownership,
+  ) {
+    this.#machine = machine;
     this.#rows = rows;
     this.#unwatched = unwatched;
     this.#ownership = ownership;
@@ -189,7 +197,7 @@ export class IndexRows {
         const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
         const [position, entity, , value] = item;
         const isOutdated = pending.some((each) => each.entity === entity);
-        if (this.#ownership.holds(entity) && !isOutdated) items.push(item);
+        if (this.#ownership.holds(this.#machine, entity) && !isOutdated) items.push(item);
         else skipped += 1;
         bytes += position.length + value.length;
         if (items.length > limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)

@@ -8,8 +8,12 @@ import {
 import {
   COUNT_PART,
   createBuildingError,
+  findIndexPartition,
+  getSlot,
+  hasSlot,
   INDEX_PART,
   type IndexRange,
+  isLocalIndex,
   type MachineId,
   type OperationTable,
   type PartPage,
@@ -28,6 +32,8 @@ interface Index {
   readonly name: string;
   /** See `index-id.ts`. */
   readonly id: string;
+  /** See `isLocalIndex`. */
+  readonly isLocal: boolean;
 }
 
 export interface IndexStatus {
@@ -72,7 +78,7 @@ export class MachineIndexes {
     this.#core = core;
     this.#machine = machine;
     const own = rows.forMachine(machine);
-    this.#rows = new IndexRows(live.watchRows(machine, own), own, features.ownership);
+    this.#rows = new IndexRows(machine, live.watchRows(machine, own), own, features.ownership);
   }
 
   /** Equal for equal sets of indexes; empty without any. */
@@ -96,14 +102,17 @@ export class MachineIndexes {
     return this.isBuilding || !this.#rows.listIds().every(isSound);
   }
 
+  get #table(): Pick<OperationTable, 'code'> {
+    const { machines } = this.#core;
+    return machines.activations.of(this.#machine) ?? machines.find(this.#machine)!.active.table;
+  }
+
   /** The class may have more: only those that the group has activated may run. */
   get #active(): ActiveIndexes {
     const { machines } = this.#core;
     const { revision } = machines.activations;
     if (revision === this.#cached.revision) return this.#cached;
-    const indexes = listIndexes(
-      machines.activations.of(this.#machine) ?? machines.find(this.#machine)!.active.table,
-    );
+    const indexes = listIndexes(this.#table);
     const unique = indexes.filter(({ id }) => readTraits(id).isUnique);
     this.#cached = { revision, id: indexes.map(({ id }) => id).join(''), indexes, unique };
     return this.#cached;
@@ -165,8 +174,12 @@ export class MachineIndexes {
     });
   }
 
-  #run(entity: RegisteredMachine, { id, name }: Index): Entries {
-    return runIndexMethod(entity, name, this.#core).map(({ key, value }) => ({ index: id, key, value }));
+  #run(entity: RegisteredMachine, index: Index): Entries {
+    return runIndexMethod(entity, index, this.#core).map(({ key, value }) => ({
+      index: index.id,
+      key,
+      value,
+    }));
   }
 
   /**
@@ -211,17 +224,28 @@ export class MachineIndexes {
     if (!id)
       throw createBuildingError(`the index ${where} is built when the group has upgraded to its release`);
     this.#assertBuilt(id, where);
-    const assertCountable = (): void => {
-      if (this.#core.features.ownership.isPurging)
-        throw createBuildingError(`the counts of ${where} still include the entities that a split has moved`);
-    };
     return {
       readPages: (range) => {
-        if (range.count) assertCountable();
-        return this.#rows.readPages(id, range, where, pending);
+        const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
+        if (range.count && !isOfOnePartition && this.#core.features.ownership.isPurging)
+          throw createBuildingError(
+            `the counts of ${where} still include the entities that a split has moved`,
+          );
+        const pages = this.#rows.readPages(id, range, where, pending);
+        return isOfOnePartition ? pages.map((page) => ({ ...page, children: [] })) : pages;
       },
       count: (range) => this.#rows.count(id, range, where, pending),
     };
+  }
+
+  /** If a range lies in a partition that has moved, returns an empty page that leads to the child with that partition. */
+  findRedirect(name: string, range: IndexRange): PartPage | undefined {
+    const { ownership } = this.#core.features;
+    const partition = findIndexPartition(this.#table, name, range.prefix);
+    if (partition === undefined || ownership.holdsPartition(partition)) return undefined;
+    const { id = '' } = this.#active.indexes.find((each) => each.name === name) ?? {};
+    const children = ownership.children.filter((child) => hasSlot(child, getSlot(partition)));
+    return { id, items: [], end: null, isIncomplete: false, children, ...(range.count && { count: 0 }) };
   }
 
   #assertBuilt(id: string, where: string): void {
@@ -264,8 +288,8 @@ function sortKeys(changes: readonly UniqueChange[], id: string): Record<'added' 
   return { added, kept };
 }
 
-function listIndexes({ code }: Pick<OperationTable, 'code'>): readonly Index[] {
-  const fingerprint = code?.fingerprint ?? {};
+function listIndexes(table: Pick<OperationTable, 'code'>): readonly Index[] {
+  const fingerprint = table.code?.fingerprint ?? {};
   return Object.entries(fingerprint)
     .filter(([part]) => part.startsWith(INDEX_PART))
     .map(([part, hash]) => {
@@ -275,6 +299,8 @@ function listIndexes({ code }: Pick<OperationTable, 'code'>): readonly Index[] {
         isUnique: UNIQUE_PART + name in fingerprint,
         countPrefix: count === undefined ? undefined : Number(count),
       };
-      return { name, id: createIndexId(`${part} ${hash}`, traits) };
+      const isLocal = isLocalIndex(table, name);
+      // An index that becomes local is built again, which checks its keys.
+      return { name, isLocal, id: createIndexId(`${part} ${hash}${isLocal ? ' local' : ''}`, traits) };
     });
 }

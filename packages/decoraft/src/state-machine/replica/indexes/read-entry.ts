@@ -1,5 +1,6 @@
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
-import { encodeKey } from '../../../rows/index.js';
+import { getPartition } from '../../../protocol/index.js';
+import { encodeKey, encodePrefix } from '../../../rows/index.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import { getMachineMember } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -21,7 +22,7 @@ const LEFT_OUT: readonly Entry[] = [{ key: '', value: NO_BYTES }];
 /** Runs an index method, and returns at least one entry. @throws DecoraftError `CommandRejected` */
 export function runIndexMethod(
   entity: RegisteredMachine,
-  name: string,
+  { isLocal, name }: { readonly isLocal: boolean; readonly name: string },
   core: ReplicaContext,
 ): readonly Entry[] {
   const where = `the index ${entity.name}.${name}`;
@@ -31,7 +32,9 @@ export function runIndexMethod(
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
     const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
-    return runPure(findRealm(entity.instance), () => (isCopy ? read() : log.inspect(read)));
+    const entries = runPure(findRealm(entity.instance), () => (isCopy ? read() : log.inspect(read)));
+    if (isLocal && entries !== LEFT_OUT) assertInPartition(entries, getPartition(entity.key!, true));
+    return entries;
   } catch (cause) {
     reportBug(entity, name, cause);
     const problem = log.isAborted
@@ -40,6 +43,14 @@ export function runIndexMethod(
     const message = `${where} has failed: ${problem}`;
     throw new DecoraftError('CommandRejected', message, { cause, data: { message } });
   }
+}
+
+function assertInPartition(entries: readonly Entry[], partition: string): void {
+  const { bytes } = encodePrefix(partition, 'its partition is invalid');
+  if (entries.every(({ key }) => key.startsWith(bytes))) return;
+  throw new RangeError(
+    `in a partitioned class, its key must begin with the partition ${JSON.stringify(partition)}; add that, or write @index({ global: true })`,
+  );
 }
 
 function encodeEntries(

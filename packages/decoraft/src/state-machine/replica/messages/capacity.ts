@@ -82,7 +82,7 @@ export class Capacity {
     }
 
     // In a split group, the queue to each neighbour has its own limit on the number of messages.
-    const neighbour = features.ownership.findRoute(receiver.key);
+    const neighbour = features.ownership.findRoute(receiver);
     const queued =
       neighbour === undefined ? this.#countedForClients : features.ownership.getOutgoing(neighbour);
     if (queued.count + added.count > maxCount) {

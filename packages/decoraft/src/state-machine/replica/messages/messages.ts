@@ -38,6 +38,7 @@ import type {
   MessageError,
   MessageList,
   MessageSelection,
+  QueueProgress,
   ResolveMessagesProposal,
   TimerId,
 } from '../../../protocol/index.js';
@@ -191,7 +192,7 @@ export class Messages implements Delivery {
   /** Adds an accepted message to its mailbox, or forwards it if its receiver is in another part of a split group. */
   post(message: Message): void {
     const { features, visibleIndex: index } = this.#core;
-    const neighbour = features.ownership.findRoute(message.key);
+    const neighbour = features.ownership.findRoute(message);
     if (neighbour !== undefined) return features.ownership.forward(neighbour, message);
     this.state.mailboxes.add(this.#createLetter(message));
     if (this.#added.index !== index) this.#added = { index, count: 0 };
@@ -247,10 +248,13 @@ export class Messages implements Delivery {
   }
 
   /** Removes the pending messages and timers of the entities that move to another group, and returns them, the oldest first. */
-  extract(isSelected: (key: string) => boolean): readonly Message[] {
+  extract(isSelected: (machine: MachineId, key: string) => boolean): readonly Message[] {
     const { mailboxes } = this.state;
     const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
-    const letters = mailboxes.extract(all, ({ message: { key } }) => key !== undefined && isSelected(key));
+    const letters = mailboxes.extract(
+      all,
+      ({ message: { key, machine } }) => key !== undefined && isSelected(machine, key),
+    );
     return letters.toSorted((left, right) => left.id - right.id).map(({ message }) => message);
   }
 
@@ -585,6 +589,15 @@ export class Messages implements Delivery {
     const { failed, mailboxes } = this.state;
     const waiting = mailboxes.waiting.toArray().reduce((sum, { count }) => sum + count, 0);
     return { pending: mailboxes.total.count, waiting, failed: failed.count };
+  }
+
+  /** See `SplitInfo.queues`. */
+  get progress(): QueueProgress {
+    const { lastId, mailboxes } = this.state;
+    const done = mailboxes.ready
+      .toArray()
+      .reduce((least, { first }) => Math.min(least, first.id - 1), lastId);
+    return { added: lastId, done };
   }
 
   list(selection: MessageSelection): MessageList {

@@ -15,7 +15,7 @@ import type {
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { RunningCommand, Trace } from '../execution/running-command.js';
-import type { Backlog, Message } from '../common/delivery.js';
+import type { Address, Backlog, Message } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
 import type { Instances } from './instances.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
@@ -127,9 +127,10 @@ export interface Ownership {
   readonly holdsAnyKey: boolean;
   /** Whether entities that have moved to another group are still stored here. */
   readonly isPurging: boolean;
-  holds(key: string): boolean;
+  holds(machine: MachineId, key: string): boolean;
+  holdsPartition(partition: string): boolean;
   /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
-  assertHolds(key: string): void;
+  assertHolds(machine: MachineId, key: string): void;
   /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
   assertReady(session?: SessionId): void;
   /** Must be called before the state of a key changes. */
@@ -139,7 +140,7 @@ export interface Ownership {
   /** Returns the operations of a machine that only another group runs, by the hash of any of its names. */
   findRemote(machine: MachineId): ActivatedOperations | undefined;
   /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
-  findRoute(key: string | undefined): string | undefined;
+  findRoute(address: Address): string | undefined;
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
@@ -168,6 +169,7 @@ const OWNS_EVERYTHING: Ownership = {
   holdsAnyKey: true,
   isPurging: false,
   holds: () => true,
+  holdsPartition: () => true,
   assertHolds() {},
   assertReady() {},
   noteChange() {},
@@ -181,8 +183,16 @@ const OWNS_EVERYTHING: Ownership = {
 
 /** Runs access rules as a part of one call. */
 export interface RuleRunner {
-  /** Calls `decide` with the realm and the tables of an instance, and lets it read other entities. */
-  runRule<Result>(machine: RegisteredMachine, decide: (instance: StateMachine) => Result): Result;
+  /**
+   * Calls `decide` with the realm and the tables of an instance, and lets it read other entities.
+   *
+   * @param partition For the rule of an index, which has no key: the partition that is being listed.
+   */
+  runRule<Result>(
+    machine: RegisteredMachine,
+    decide: (instance: StateMachine) => Result,
+    partition?: string,
+  ): Result;
 }
 
 /** Decides which callers may use the instance of a key. Its checks throw `PermissionDenied`. */

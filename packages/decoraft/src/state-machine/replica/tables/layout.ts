@@ -2,8 +2,8 @@
  * How tables are stored in the sorted rows of a group.
  *
  * All rows of one instance (a single machine, or one entity) begin with the same bytes, which are called its
- * *owner*. The owner starts with the slot of the entity's key, so a split can move the tables of many entities as one
- * range of rows.
+ * *owner*. The owner starts with the hash of the entity's whole key. Without partitions, that is its slot, so a split can
+ * move the tables of many entities as one range of rows.
  *
  * | key                                                        | value               |
  * | ---------------------------------------------------------- | ------------------- |

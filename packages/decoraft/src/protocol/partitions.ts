@@ -1,0 +1,35 @@
+/**
+ * A *partition* is a set of entities that no split separates, such as the data of one tenant. In a class with
+ * `static readonly partitioned = true`, the partition of a key is its text before the first slash. In any other class,
+ * it is the whole key, as in 1.0.0-rc.2. So the team `acme` and its task `acme/7` share a partition.
+ *
+ * No stored format contains a partition. A class with data can therefore declare them, until its group is split.
+ */
+import type { OperationTable } from './schema.js';
+
+/** The part of a fingerprint that marks a partitioned class. Also the name of its static field. */
+export const PARTITIONED_PART = 'partitioned';
+/** Precedes the name of an index with the option `global` in a fingerprint. */
+export const GLOBAL_PART = 'global ';
+
+type Declared = Pick<OperationTable, 'code'> | undefined;
+
+export const hasPartitions = (table: Declared): boolean =>
+  table?.code?.fingerprint[PARTITIONED_PART] !== undefined;
+
+/** @param isPartitioned Whether the class of the entity {@link hasPartitions}. */
+export function getPartition(key: string, isPartitioned: boolean): string {
+  const end = isPartitioned ? key.indexOf('/') : -1;
+  return end < 0 ? key : key.slice(0, end);
+}
+
+/** Whether each key of an index begins with the partition of its entity. */
+export function isLocalIndex(table: Declared, index: string): boolean {
+  return hasPartitions(table) && table?.code?.fingerprint[GLOBAL_PART + index] === undefined;
+}
+
+/** Returns the only partition that can have entries with a prefix; `undefined` if any can. */
+export function findIndexPartition(table: Declared, index: string, prefix: unknown): string | undefined {
+  const first: unknown = Array.isArray(prefix) ? prefix[0] : prefix;
+  return typeof first === 'string' && isLocalIndex(table, index) ? first : undefined;
+}
