@@ -1,4 +1,5 @@
 /** An application with partitions behaves after a split as before. */
+import { toEditCall } from 'decoraft/internal/protocol';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../http/support.js';
 import { toCall, toUser } from '../nested/support.js';
@@ -97,6 +98,17 @@ describe('after a split', () => {
         .query(toCall('tills.byName', [{ prefix: [MOVES], limit: 1 }]), () => toUser(user));
     expect([list('chat', 'ada').kind, list('chat--2', 'ada').kind]).toEqual(['value', 'value']);
     expect(list('chat--2', 'eve')).toMatchObject({ code: 'PermissionDenied' });
+  });
+
+  it('an operator reaches equal keys of classes with and without partitions', async () => {
+    const { group, tills } = await connect();
+    const [key] = findTills(MOVES);
+    await cluster.during(tills.get(key).book(1));
+    await cluster.split();
+    const edit = (machine: string) =>
+      cluster.during(group.command(toEditCall({ path: [machine, key, 'cents'], key, json: '1' }, '2')));
+    await edit('tills');
+    await expect(edit('memos')).rejects.toThrow('memos has no entity');
   });
 
   it('commands keep their order while the client learns that their class has partitions', async () => {

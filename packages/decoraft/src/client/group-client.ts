@@ -143,10 +143,10 @@ export class GroupClient {
   }
 
   /** Returns `undefined` if the root must decide, because the slot depends on a class that no reply has described. */
-  #getSlot({ key, machine }: CallTarget): number | undefined {
+  #getSlot({ key, machine, keyMachine = machine }: CallTarget): number | undefined {
     if (key === undefined) return undefined;
     const partition = getPartition(key, true);
-    const isPartitioned = this.#isPartitioned.get(machine);
+    const isPartitioned = this.#isPartitioned.get(keyMachine);
     if (partition !== key && isPartitioned === undefined) return undefined;
     return getSlot(isPartitioned ? partition : key);
   }
@@ -221,7 +221,7 @@ export class GroupClient {
     if (!child || typeof key !== 'string') return undefined;
     const isPartitioned = getDetail(thrown, 'isPartitioned') === true;
     if (!hasSlot(child, getSlot(getPartition(key, isPartitioned)))) return undefined;
-    this.#addMachine(call.machine, isPartitioned);
+    this.#addMachine(call.keyMachine ?? call.machine, isPartitioned);
     this.#addChild(child);
     return { ...call, key };
   }

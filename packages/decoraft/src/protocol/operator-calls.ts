@@ -54,24 +54,26 @@ interface ClientCall {
   readonly name: string;
   readonly args: readonly unknown[];
   readonly key?: string | undefined;
+  readonly keyMachine?: string | undefined;
 }
 
 /** Returns the command that sets a value to `json`, unless that value has changed since it was seen. */
 export function toEditCall(seen: Omit<EditableValue, 'type'>, json: string): ClientCall {
-  const args = [seen.path, seen.json, json];
-  return { machine: OPERATOR_NAME, operation: EDIT_VALUE.id, name: EDIT_VALUE.name, args, key: seen.key };
+  return toCall(EDIT_VALUE, [seen.path, seen.json, json], seen.path[0], seen.key);
 }
 
 /** Returns the command that runs an internal one. */
-export function toInternalCall(call: ClientCall): ClientCall {
-  const args = [call.machine, call.operation, call.args];
-  return {
-    machine: OPERATOR_NAME,
-    operation: CALL_INTERNAL.id,
-    name: CALL_INTERNAL.name,
-    args,
-    key: call.key,
-  };
+export function toInternalCall({ args, key, machine, operation }: ClientCall): ClientCall {
+  return toCall(CALL_INTERNAL, [machine, operation, args], machine, key);
+}
+
+function toCall(
+  { id, name }: Operation,
+  args: readonly unknown[],
+  keyMachine?: string,
+  key?: string,
+): ClientCall {
+  return { machine: OPERATOR_NAME, operation: id, name, args, key, keyMachine };
 }
 
 /** Whether an operator may call an internal operation. Decoraft's own commands trust their arguments. */

@@ -49,6 +49,8 @@ export interface MachineCall {
   readonly args: readonly unknown[];
   /** The key of the entity that is called. It selects the group after a split, and keeps calls in order. */
   readonly key?: string | undefined;
+  /** The machine that has that entity, if the call goes to another one, as the calls of operators do. */
+  readonly keyMachine?: string | undefined;
   /** Whether the query is an index over entities, which all parts of a split group serve together. */
   readonly isIndex?: boolean | undefined;
   /** The contract that the caller was generated from. */
@@ -76,7 +78,7 @@ export interface GroupCallContext {
 }
 
 /** The part of a call that selects its group after a split. */
-export type CallTarget = Pick<MachineCall, 'key' | 'machine'>;
+export type CallTarget = Pick<MachineCall, 'key' | 'keyMachine' | 'machine'>;
 
 /** Finds the counterpart of an executor in another part of a split group. */
 export interface KeyRouter<Part> {
