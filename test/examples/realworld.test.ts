@@ -61,7 +61,7 @@ describe('the machines', () => {
   });
 
   it('remove more fans than one command may change', { tags: 'slow' }, () => {
-    const { articles, fans, signIn, site } = openMachines(['ada', 'fan-99']);
+    const { articles, fans, signIn, site } = openMachines(['ada', 'fan-0', 'fan-99']);
     signIn('ada');
     articles.get('raft').publish(DRAFT);
     for (let count = 0; count < 105; count++) {
@@ -71,7 +71,9 @@ describe('the machines', () => {
     expect(articles.get('raft').read()).toMatchObject({ favorited: true, favoritesCount: 105 });
     signIn('ada');
     articles.get('raft').remove();
-    expect(site.list(PAGE, 'favorited', 'fan-99').articles).toEqual([]);
+    // The first command has removed fan-0, but not fan-99.
+    for (const fan of ['fan-0', 'fan-99'])
+      expect(site.list(PAGE, 'favorited', fan)).toEqual({ articles: [], articlesCount: 0 });
     site.$advance(1);
     signIn('root', 'decoraft:admin');
     expect([fans.lists.count(), articles.lists.count()]).toEqual([0, 0]);

@@ -46,7 +46,7 @@ export class Article extends StateMachine {
   private lastCommentId = 0;
 
   @index({ countPrefix: 2 }) lists(): api.Listing {
-    if (!this.post) return undefined;
+    if (!this.post) return { keys: [['removed', '', 0]], value: [] };
     const { authorId, createdAt, tagList } = this.post;
     const lists = [['all', ''], ['author', authorId], ...tagList.map((tag) => ['tag', tag])];
     return { keys: lists.map(([kind, name]) => [kind!, name!, +createdAt]), value: tagList };
@@ -144,10 +144,11 @@ function listArticles(kind: string, names: string[], { limit, offset }: api.Page
   const pages = names.map((name) => list({ ...range, prefix: [kind, name] }));
   const entries = pages.flatMap(({ items }) => items).toSorted((a, b) => b.key[2] - a.key[2]);
   const slugs = entries.slice(offset, offset + limit).map(({ entity }) => entity.split(' ')[0]!);
-  return {
-    articles: slugs.flatMap((slug) => ref(Article, 'articles', slug).read() ?? []),
-    articlesCount: pages.reduce((sum, { count = 0 }) => sum + count, 0),
-  };
+  // A removed article loses its fans in several commands. Do not count it as a favourite meanwhile.
+  const removed = kind === 'favorited' ? lists({ prefix: ['removed'], limit: 100 }).items : [];
+  const stale = removed.filter(({ entity }) => ref.exists(Fan, 'fans', `${entity} ${names[0]}`));
+  const articlesCount = pages.reduce((sum, { count = 0 }) => sum + count, 0) - stale.length;
+  return { articles: slugs.flatMap((slug) => ref(Article, 'articles', slug).read() ?? []), articlesCount };
 }
 
 function findUser(username: string): string | undefined {
