@@ -148,6 +148,10 @@ describe('the API', { tags: 'slow' }, () => {
     expect(await list('/articles?tag=votes')).toEqual([2, second, first]);
     expect(await list('/articles?author=author&limit=1&offset=1')).toEqual([2, first]);
     expect(await list('/articles?author=unknown')).toEqual([0]);
+    expect(await list('/articles?author=author&tag=logs')).toEqual([1, first]);
+    expect(await list('/articles?author=fan&tag=logs')).toEqual([0]);
+    expect((await list('/articles?limit=2')).slice(1)).toEqual([second, first]);
+    expect(await send('GET /articles?favorited=fan&tag=logs')).toMatchObject({ status: 422 });
     expect(await send('GET /tags')).toMatchObject({ tags: ['votes', 'logs'] });
     const paths = ['/articles?tag=logs', '/articles?favorited=fan', '/search?word=replication'];
     for (const path of paths) expect(await list(path)).toEqual([1, first]);

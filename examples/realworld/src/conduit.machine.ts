@@ -33,7 +33,7 @@ export class User extends StateMachine {
     return this.followed.has(id);
   }
   @qry({ input: api.page }) feed(page: api.Page): api.ArticleList {
-    return listArticles('author', [...this.followed], page);
+    return listArticles('#', [...this.followed], page);
   }
 }
 
@@ -48,7 +48,7 @@ export class Article extends StateMachine {
   @index({ countPrefix: 2 }) lists(): api.Listing {
     if (!this.post) return { keys: [['removed', '', 0]], value: [] };
     const { authorId, createdAt, tagList } = this.post;
-    const lists = [['all', ''], ['author', authorId], ...tagList.map((tag) => ['tag', tag])];
+    const lists = ['', ...tagList].flatMap((tag) => ['', authorId].map((id) => [`#${tag}`, id]));
     return { keys: lists.map(([kind, name]) => [kind!, name!, +createdAt]), value: tagList };
   }
   @index({ countPrefix: 2 }) words(): api.Listing {
@@ -123,8 +123,8 @@ export class Site extends StateMachine {
   @qry({ roles: ['*'] }) profile(username: string): api.Profile {
     return getProfile(findUser(username) ?? api.refuse('Missing', 'no such user'), this.context.principal.id);
   }
-  @qry({ roles: ['*'], input: api.page }) list(page: api.Page, by: api.Filter, name: string) {
-    return listArticles(by, [by === 'author' || by === 'favorited' ? (findUser(name) ?? '') : name], page);
+  @qry({ roles: ['*'], input: api.page }) list(page: api.Page, by: api.Filter, username?: string) {
+    return listArticles(by, [username ? (findUser(username) ?? 'unknown') : ''], page);
   }
   @qry({ roles: ['*'], input: api.page }) search(page: api.Page, word: string) {
     return listArticles('word', toStems(word).slice(0, 1), page);
@@ -132,8 +132,8 @@ export class Site extends StateMachine {
   /** Returns the tags of the 100 newest articles, the most used first. */
   @qry({ roles: ['*'] }) tags(): string[] {
     const { lists } = ref.asSystem(Article, 'articles');
-    const tags = lists({ prefix: ['all'], reverse: true, limit: 100 }).items.flatMap(({ value }) => value);
-    return [...new Set(tags)].toSorted((a, b) => lists.count(['tag', b]) - lists.count(['tag', a]));
+    const tags = lists({ prefix: ['#', ''], reverse: true, limit: 100 }).items.flatMap(({ value }) => value);
+    return [...new Set(tags)].toSorted((a, b) => lists.count([`#${b}`, '']) - lists.count([`#${a}`, '']));
   }
 }
 

@@ -15,7 +15,6 @@ import * as api from './types.js';
 type Request = Context<{ Variables: { id?: string } }>;
 
 const WEEK_S = 7 * 86_400;
-const FILTERS = ['tag', 'author', 'favorited'] as const;
 const STATUSES: Record<string, 403 | 404 | 409 | 422> = {
   AlreadyExists: 409,
   Forbidden: 403,
@@ -89,9 +88,10 @@ export function createRoutes(cluster: Cluster, secret: string) {
   );
   app.get('/articles/feed', async (c) => c.json(toList(await user(c).feed(getPage(c)))));
   app.get('/articles', async (c) => {
-    const [by, other] = FILTERS.filter((name) => c.req.query(name));
-    if (other) fail(422, `filter by ${by} or by ${other}, but not by both`);
-    return c.json(toList(await site(c).list(getPage(c), by ?? 'all', by ? c.req.query(by)! : '')));
+    const { author, favorited, tag = '' } = c.req.query();
+    if (favorited && (author || tag)) fail(422, 'favorited cannot be combined with author or tag');
+    const by: api.Filter = favorited ? 'favorited' : `#${tag}`;
+    return c.json(toList(await site(c).list(getPage(c), by, favorited || author)));
   });
   app.post('/articles', async (c) => {
     const draft = api.draft.parse({ tagList: [], ...(await read(c, 'article')) });

@@ -59,10 +59,16 @@ export interface CommentView extends Omit<Comment, 'authorId'> {
   author: Profile;
 }
 
-/** Selects all articles, or the articles with a tag, of an author, or that a user has marked as favourites. */
-export type Filter = 'all' | 'tag' | 'author' | 'favorited';
+/**
+ * `#raft` selects the articles with the tag `raft`, and `#` all articles. A username narrows either list to one
+ * author. `favorited` selects the favourites of that user instead.
+ */
+export type Filter = `#${string}` | 'favorited';
 
-/** A kind of list, the name or ID that selects one such list, and the time by which it is sorted. */
+/**
+ * A kind of list, the name or ID that selects one such list, and the time by which it is sorted. In the list of
+ * a tag, the name is the ID of an author, or empty for all authors.
+ */
 export type ListKey = [kind: string, name: string, time: number];
 
 /** The result of an index. Only the index `Article.lists` needs a value: the tags. */

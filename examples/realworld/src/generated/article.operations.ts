@@ -17,7 +17,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '02395a26a243',
+    id: '95678652552f',
     release: 1,
     fingerprint: {
       access: 'eeb98aeca5bb',
@@ -31,7 +31,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'field post': '4f23d948787b',
       'field remarks': '02d9d3d3dac6',
       hooks: '9c2bac1508a9',
-      'index lists': '808e691ce578',
+      'index lists': 'a594f3661092',
       'index words': 'ca3484c245ad',
       'count lists': '2',
       'count words': '2',
@@ -44,8 +44,8 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../conduit.machine.ts': 'e1567c53',
-    '../types.ts': 'f73e717d',
+    '../conduit.machine.ts': 'a4dcb8e6',
+    '../types.ts': '53516f19',
     '../words.ts': '4ff38680',
     stemmer: '2.0.1',
     zod: '4.6.7',

@@ -22,8 +22,8 @@ export const Fan: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../conduit.machine.ts': 'e1567c53',
-    '../types.ts': 'f73e717d',
+    '../conduit.machine.ts': 'a4dcb8e6',
+    '../types.ts': '53516f19',
     zod: '4.6.7',
   },
 });

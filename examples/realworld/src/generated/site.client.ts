@@ -18,8 +18,8 @@ export class SiteClient extends MachineClient {
   }
 
   /** @see {@link Site.list} */
-  list(page: Page, by: Filter, name: string): Promise<ArticleList> {
-    return this.query('list', [page, by, name]);
+  list(page: Page, by: Filter, username?: string): Promise<ArticleList> {
+    return this.query('list', [page, by, username]);
   }
 
   /** @see {@link Site.search} */

@@ -6,7 +6,7 @@ import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'f8734de331db',
+    id: '8065f8d9f980',
     release: 1,
     fingerprint: {
       hooks: 'd08928d98354',
@@ -20,6 +20,7 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
       'reads Article.remove': 'cmd 4220084826',
       'reads Article.uncomment': 'cmd 3098359042',
       'reads Article.words': 'qry 95809819',
+      'reads Fan.$keys': '*',
       'reads Fan.lists': 'qry 95809819',
       'reads User.isFollowing': 'qry 839640879',
       'reads User.read': 'qry 830306455',
@@ -27,8 +28,8 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../conduit.machine.ts': 'e1567c53',
-    '../types.ts': 'f73e717d',
+    '../conduit.machine.ts': 'a4dcb8e6',
+    '../types.ts': '53516f19',
     '../words.ts': '4ff38680',
     stemmer: '2.0.1',
     zod: '4.6.7',

@@ -5,13 +5,13 @@
 export const TABLE = `
 machine Site
 qry profile(username: string): Profile
-qry list(page: Page, by: Filter, name: string): ArticleList
+qry list(page: Page, by: Filter, username?: string): ArticleList
 qry search(page: Page, word: string): ArticleList
 qry tags(): string[]
 type ArticleList = { articles: ArticleView[]; articlesCount: number }
 type ArticleView = { title: string; description: string; body: string; tagList: string[]; createdAt: Date;
   updatedAt: Date; slug: string; author: Profile; favorited: boolean; favoritesCount: number }
-type Filter = "all" | "tag" | "author" | "favorited"
+type Filter = \`#\${string}\` | "favorited"
 type Page = { limit: number; offset: number }
 type Profile = { username: string; bio: string | null; image: string | null; following: boolean }
 `;

@@ -16,7 +16,7 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6631bff06012',
+    id: 'e542f34e235f',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -43,12 +43,13 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       'reads Article.remove': 'cmd 4220084826',
       'reads Article.uncomment': 'cmd 3098359042',
       'reads Article.words': 'qry 95809819',
+      'reads Fan.$keys': '*',
       'reads Fan.lists': 'qry 95809819',
     },
   },
   sources: {
-    '../conduit.machine.ts': 'e1567c53',
-    '../types.ts': 'f73e717d',
+    '../conduit.machine.ts': 'a4dcb8e6',
+    '../types.ts': '53516f19',
     zod: '4.6.7',
   },
 });
