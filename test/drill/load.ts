@@ -2,11 +2,15 @@ import { deepStrictEqual } from 'node:assert';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from 'decoraft/client';
 
-/** The generated client of the project. */
+/** The generated client of one entity of the project. */
+export interface KeyValue {
+  set(value: string): Promise<string | null>;
+  read(): Promise<string | null>;
+  with(options: { consistency: 'linearizable' }): KeyValue;
+}
+
 export interface Store {
-  set(key: string, value: string): Promise<string | null>;
-  get(key: string): Promise<string | null>;
-  with(options: { consistency: 'linearizable' }): Store;
+  get(key: string): KeyValue;
 }
 
 export interface Client {
@@ -58,9 +62,10 @@ export class Load {
   }
 
   async #writeAndRead(store: Store, key: string): Promise<void> {
-    if ((await this.#measure(store.set(key, key))) !== null) this.violations.push(`${key} was written twice`);
+    if ((await this.#measure(store.get(key).set(key))) !== null)
+      this.violations.push(`${key} was written twice`);
     this.acknowledged.push(key);
-    if ((await this.#measure(store.get(key))) !== key) this.violations.push(`${key} was not read`);
+    if ((await this.#measure(store.get(key).read())) !== key) this.violations.push(`${key} was not read`);
   }
 
   #measure<Result>(call: Promise<Result>): Promise<Result> {
@@ -74,10 +79,10 @@ export class Load {
 
 /** Throws if a key is missing. Closes the client. */
 export async function assertStored({ cluster, store }: Client, keys: readonly string[]): Promise<void> {
-  const fresh = store.with({ consistency: 'linearizable' });
+  const read = (key: string) => store.get(key).with({ consistency: 'linearizable' }).read();
   for (let at = 0; at < keys.length; at += READS_IN_FLIGHT) {
     const some = keys.slice(at, at + READS_IN_FLIGHT);
-    deepStrictEqual(await Promise.all(some.map((key) => fresh.get(key))), some);
+    deepStrictEqual(await Promise.all(some.map(read)), some);
   }
   await cluster.close();
 }

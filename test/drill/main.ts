@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
 import { until } from '../support/node-process.js';
 import { Container, getDataDirectory, Network } from './containers.js';
-import { assertStored, type Client, Load, type Store } from './load.js';
+import { assertStored, type Client, type KeyValue, Load, type Store } from './load.js';
 import { type Instance, type Platform, PLATFORMS, readDockerfile } from './platforms.js';
 
 const LIMIT_MS = 120_000;
@@ -39,7 +39,7 @@ async function build(): Promise<void> {
   await run('npx decoraft release', first);
   cpSync(first, second, { recursive: true });
   const machine = join(second, 'src/key-value.machine.ts');
-  const query = '@qry size(): number { return this.items.size; }';
+  const query = '@qry size(): number { return this.value?.length ?? 0; }';
   writeFileSync(machine, readFileSync(machine, 'utf8').replace('@qry', `${query}\n@qry`));
   await run('npx decoraft release', second);
   for (const image of [first, second])
@@ -139,10 +139,10 @@ class Deployment {
   async connect(): Promise<Client> {
     const path = join(this.image, 'dist/generated/key-value.client.js');
     const generated = (await import(path)) as {
-      KeyValueClient: new (cluster: Cluster, name: string) => Store;
+      KeyValueClient: { entities(cluster: Cluster, name: string): Store };
     };
     const cluster = await connect(this.addresses, { secret });
-    return { cluster, store: new generated.KeyValueClient(cluster, 'store') };
+    return { cluster, store: generated.KeyValueClient.entities(cluster, 'store') };
   }
 }
 
@@ -153,7 +153,9 @@ const PLANNED: Exercises = {
   async 'roll out a new version'(nodes) {
     await nodes.roll(second);
     const { cluster, store } = await nodes.connect();
-    ok((await (store as Store & { size(): Promise<number> }).size()) > 0);
+    // The load has written this key before the roll-out, with the key as its value.
+    const entity = store.get('0/0') as KeyValue & { size(): Promise<number> };
+    deepStrictEqual(await entity.size(), '0/0'.length);
     await cluster.close();
   },
   'roll back': (nodes) => nodes.roll(first),

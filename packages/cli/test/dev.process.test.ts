@@ -15,7 +15,7 @@ test(
     const machine = workspace.read(MACHINE);
     const node = workspace.read('src/node.ts');
     const addresses = `--addresses=${Object.values(peers).join()}`;
-    const get = async (key: string) => (await workspace.run('get', 'store.get', key, addresses)).output;
+    const get = async (key: string) => (await workspace.run('get', 'store.read', key, addresses)).output;
 
     const { scripts } = JSON.parse(workspace.read('package.json')) as { scripts: { dev: string } };
     const dev = workspace.start(...scripts.dev.split(' ').slice(1));
@@ -28,11 +28,11 @@ test(
     await dev.until('the first start', () => listPids().length === 3);
     await workspace.run('call', 'store.set', 'colour', 'green', addresses);
 
-    workspace.write(MACHINE, machine.replace('get(key: string)', 'get(key: any)'));
+    workspace.write(MACHINE, machine.replace('set(value: string)', 'set(value: any)'));
     await dev.until('the problem', () => dev.errors.includes(MACHINE));
     expect(await get('colour')).toContain('green');
 
-    workspace.write(MACHINE, machine.replaceAll('?? null', "?? 'missing'"));
+    workspace.write(MACHINE, machine.replace('return this.value', "return this.value ?? 'missing'"));
     await dev.until('the restart', () => listPids().length === 6);
     // The group switches to the new code once its leader has reached all nodes.
     await until('the new code runs', async () => (await get('size')).includes('missing'));

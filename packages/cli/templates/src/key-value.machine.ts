@@ -1,24 +1,24 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
-/** A replicated key-value store. Every node holds an identical copy of its fields. */
+/** The value of one key. Every node stores an instance of this class, called an entity, for each key. */
 export class KeyValue extends StateMachine {
-  /** A caller needs the secret or this role, and reaches all keys. For users, see `access` of entities. */
+  /** A caller needs the secret or this role, and reaches all keys. For users, declare `access` instead. */
   static override readonly roles = ['decoraft:backend'];
 
-  private readonly items = new Map<string, string>();
+  private value: string | null = null;
 
-  /** Publishes every new value of a key. */
-  @sub onSet = event<(key: string) => string>();
+  /** Publishes every new value. */
+  @sub onSet = event<() => string>();
 
-  /** Sets the value of a key and returns the previous one. */
-  @cmd set(key: string, value: string): string | null {
-    const previous = this.items.get(key) ?? null;
-    this.items.set(key, value);
-    this.onSet(key).notify(value);
+  /** Sets the value and returns the previous one. */
+  @cmd set(value: string): string | null {
+    const previous = this.value;
+    this.value = value;
+    this.onSet().notify(value);
     return previous;
   }
 
-  @qry get(key: string): string | null {
-    return this.items.get(key) ?? null;
+  @qry read(): string | null {
+    return this.value;
   }
 }
