@@ -158,7 +158,10 @@ const PLANNED: Exercises = {
     deepStrictEqual(await entity.size(), '0/0'.length);
     await cluster.close();
   },
-  'roll back': (nodes) => nodes.roll(first),
+  async 'roll back'(nodes) {
+    await run(`npx decoraft rollback --force --addresses ${nodes.addresses.join()}`);
+    await nodes.roll(first);
+  },
   'restart one by one': (nodes) => nodes.roll(),
   async 'replace the leader by an empty disk'(nodes) {
     const leader = await nodes.findLeader();
