@@ -2,6 +2,7 @@ import { hasCode, type Random } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, createViolation, type Feature, listReplicas, sum } from '../feature.js';
+import { createRepairStep } from '../links/linked-repairs.js';
 import { type Ending, FIRST_CENTS, Purse, PURSES, type Statement } from '../links/purse.js';
 
 const TOTAL = FIRST_CENTS * PURSES.length;
@@ -16,17 +17,27 @@ interface Transfer {
 
 /**
  * Transfers pass through chains of purses, by nested calls. Each changes all its purses or none, and no query sees it
- * halfway. Some fail in the last receiver, or because they return to a purse whose command is running.
+ * halfway. Some fail in the last receiver, or because they return to a purse whose command is running. With the
+ * feature `repairs`, the operator adds transfers by repairs.
  */
 export const transactions: Feature = {
   name: 'transactions',
   needs: ['entities'],
   excludes: ['splits'],
-  create({ count, fail, has, note, random: draw }) {
+  create(run) {
+    const { count, fail, has, note, random: draw } = run;
+    const repair = createRepairStep(run, 'purses');
+    /** Whether each transfer has succeeded. Lacks those with an unknown outcome. */
+    const outcomes = new Map<Transfer, boolean>();
     const audited = new Map<string, Statement>();
     let lastId = 0;
     const listBooked = (id: number): readonly string[] =>
       PURSES.filter((key) => audited.get(key)!.lines.some(([line]) => line === id));
+    function payByRepair(stage: Stage, transfer: Transfer): void {
+      const { ending, id, keys } = transfer;
+      const onRepaired = () => outcomes.set(transfer, true);
+      repair(stage, { key: keys[0]!, method: 'pay', args: [id, 10, keys.slice(1), ending], onRepaired });
+    }
     function trySplit(stage: Stage): void {
       const raft = listReplicas(stage).find(({ machines }) => machines.has('purses'));
       if (!raft) return;
@@ -44,8 +55,6 @@ export const transactions: Feature = {
     return {
       machines: { purses: () => entities(Purse) },
       use({ client, random }) {
-        /** Lacks the transfers with an unknown outcome. */
-        const outcomes = new Map<Transfer, boolean>();
         const live = call(client, 'purses', choose(random, PURSES)).watch<number[]>('balances');
         live.subscribe(({ value }) => {
           if (value && sum(value) !== TOTAL)
@@ -94,6 +103,7 @@ export const transactions: Feature = {
       operate(stage) {
         // Only a cluster with placement could split.
         if (has('drains') && draw() < 0.05) trySplit(stage);
+        if (has('repairs') && draw() < 0.5) payByRepair(stage, drawTransfer(draw, ++lastId));
       },
       async audit(client) {
         for (const key of PURSES) audited.set(key, await call(client, 'purses', key).read<Statement>('read'));

@@ -1,8 +1,9 @@
 import { hasCode } from 'decoraft/internal/base';
-import { machineId } from 'decoraft/internal/protocol';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { call, check, type Feature, listReplicas } from '../feature.js';
+import { call, check, type Feature } from '../feature.js';
+import { requestAtLeaders } from '../links/leaders.js';
+import { createRepairStep } from '../links/linked-repairs.js';
 import { type Directory, Profile, PROFILES, TAGS } from '../links/profile.js';
 import { createErasure } from './erasures.js';
 
@@ -10,14 +11,16 @@ import { createErasure } from './erasures.js';
 const NAMES = ['', 'ada', 'bob', 'cy', 'dan', 'eve'];
 
 /**
- * Profiles compete for unique names, swap them in transactions, and are destroyed or erased. In each result of a join,
- * no name has two holders, and the indexes and their counts match the entities.
+ * Profiles compete for unique names, swap them in transactions, and are destroyed, erased or repaired. In each result
+ * of a join, no name has two holders, and the indexes and their counts match the entities.
  */
 export const uniqueKeys: Feature = {
   name: 'unique-keys',
   needs: ['entities'],
   excludes: ['splits'],
-  create({ count, fail, has, note, random: draw }) {
+  create(run) {
+    const { count, fail, has, note, random: draw } = run;
+    const repair = createRepairStep(run, 'profiles');
     let audited = '';
     let lastCall = 0;
     return {
@@ -65,6 +68,11 @@ export const uniqueKeys: Feature = {
       },
       operate(stage) {
         if (has('erasures') && draw() < 0.1) erase(stage, choose(draw, PROFILES));
+        if (!has('repairs') || draw() < 0.5) return;
+        const swap = { method: 'swap', args: [choose(draw, PROFILES)] };
+        // Another repair may give this name away before this one arrives.
+        const edit = { method: 'edit', args: ['max', TAGS] };
+        repair(stage, { key: choose(draw, PROFILES), ...(draw() < 0.3 ? swap : edit) });
       },
       async audit(client) {
         const directory = await call(client, 'profiles', PROFILES[0]).read<Directory>('directory');
@@ -76,13 +84,9 @@ export const uniqueKeys: Feature = {
 };
 
 function erase(stage: Stage, key: string): void {
-  for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
-    if (!isLeader || !replica.machines.activations.of(machineId('profiles'))) continue;
-    const { proposer } = groupStatus.node!;
-    stage.operator.request(stage.cluster.node(id)!, 'erase', async () =>
-      proposer.proposeOwn(createErasure('profiles', key)),
-    );
-  }
+  requestAtLeaders(stage, 'profiles', 'erase', (_, { proposer }) =>
+    proposer.proposeOwn(createErasure('profiles', key)),
+  );
 }
 
 function checkDirectory(directory: Directory): void {
