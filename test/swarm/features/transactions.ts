@@ -2,8 +2,10 @@ import { hasCode, type Random } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, createViolation, type Feature, listReplicas, sum } from '../feature.js';
+import { requestAtLeaders } from '../links/leaders.js';
 import { createRepairStep } from '../links/linked-repairs.js';
-import { type Ending, FIRST_CENTS, Purse, PURSES, type Statement } from '../links/purse.js';
+import { type Ending, FIRST_CENTS, Purse, PURSES, type Statement, WITNESS } from '../links/purse.js';
+import { createErasure } from './erasures.js';
 
 const TOTAL = FIRST_CENTS * PURSES.length;
 const ENDINGS: readonly Ending[] = ['succeeds', 'succeeds', 'succeeds', 'succeeds', 'throws', 'caught'];
@@ -18,7 +20,7 @@ interface Transfer {
 /**
  * Transfers pass through chains of purses, by nested calls. Each changes all its purses or none, and no query sees it
  * halfway. Some fail in the last receiver, or because they return to a purse whose command is running. With the
- * feature `repairs`, the operator adds transfers by repairs.
+ * feature `repairs`, the operator adds transfers by repairs. With `erasures`, it erases a receiver of the transfers.
  */
 export const transactions: Feature = {
   name: 'transactions',
@@ -30,6 +32,9 @@ export const transactions: Feature = {
     /** Whether each transfer has succeeded. Lacks those with an unknown outcome. */
     const outcomes = new Map<Transfer, boolean>();
     const audited = new Map<string, Statement>();
+    /** The IDs of the transfers that had ended before an acknowledged erasure of the witness began. */
+    const erasedIds = new Set<number>();
+    const payMethod = has('erasures') ? 'payWithWitness' : 'pay';
     let lastId = 0;
     const listBooked = (id: number): readonly string[] =>
       PURSES.filter((key) => audited.get(key)!.lines.some(([line]) => line === id));
@@ -37,6 +42,14 @@ export const transactions: Feature = {
       const { ending, id, keys } = transfer;
       const onRepaired = () => outcomes.set(transfer, true);
       repair(stage, { key: keys[0]!, method: 'pay', args: [id, 10, keys.slice(1), ending], onRepaired });
+    }
+    function eraseWitness(stage: Stage): void {
+      const ended = [...outcomes.keys()];
+      requestAtLeaders(stage, 'purses', 'erase', async (_, { proposer }) => {
+        const { index } = await proposer.proposeOwn(createErasure('purses', WITNESS));
+        for (const { id } of ended) erasedIds.add(id);
+        count('erased', String(index));
+      });
     }
     function trySplit(stage: Stage): void {
       const raft = listReplicas(stage).find(({ machines }) => machines.has('purses'));
@@ -64,7 +77,7 @@ export const transactions: Feature = {
           const { ending, id, keys } = transfer;
           const isValid = ending === 'succeeds' && new Set(keys).size === keys.length;
           try {
-            await call(client, 'purses', keys[0]).run('pay', id, 10, keys.slice(1), ending);
+            await call(client, 'purses', keys[0]).run(payMethod, id, 10, keys.slice(1), ending);
           } catch (thrown) {
             const isRefusal = hasCode(thrown, 'CommandRejected') || hasCode(thrown, 'InvalidArgument');
             const isFault = has('containment') && hasCode(thrown, 'ResourceExhausted');
@@ -94,6 +107,14 @@ export const transactions: Feature = {
               const finding = `${JSON.stringify(transfer)} is booked in [${booked}], not in [${expected}]`;
               check(booked === expected, 'transactions-are-whole', finding);
             }
+            for (const [id] of audited.get(WITNESS)!.lines) {
+              check(!erasedIds.has(id), 'erasures-last', `the witness still has transfer ${id}`);
+              check(
+                listBooked(id).length > 0,
+                'transactions-are-whole',
+                `only the witness has transfer ${id}`,
+              );
+            }
             const shown = live.current?.join();
             const balances = PURSES.map((key) => audited.get(key)!.cents).join();
             check(shown === balances, 'live-queries-converge', `a live join has ${shown}, not ${balances}`);
@@ -103,10 +124,12 @@ export const transactions: Feature = {
       operate(stage) {
         // Only a cluster with placement could split.
         if (has('drains') && draw() < 0.05) trySplit(stage);
+        if (has('erasures') && draw() < 0.25) eraseWitness(stage);
         if (has('repairs') && draw() < 0.5) payByRepair(stage, drawTransfer(draw, ++lastId));
       },
       async audit(client) {
-        for (const key of PURSES) audited.set(key, await call(client, 'purses', key).read<Statement>('read'));
+        for (const key of [...PURSES, WITNESS])
+          audited.set(key, await call(client, 'purses', key).read<Statement>('read'));
         for (const [key, statement] of audited) checkStatement(key, statement);
         checkBooks([...audited.values()]);
       },

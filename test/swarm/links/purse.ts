@@ -4,6 +4,8 @@ import { addParts } from '../../support/fingerprint-parts.js';
 import { defineMigration, defineRelease } from '../../support/releases.js';
 
 export const PURSES = ['p0', 'p1', 'p2', 'p3', 'p4', 'p5'];
+/** A further purse, which books transfers with 0 cents. So its erasure destroys no money. */
+export const WITNESS = 'witness';
 export const FIRST_CENTS = 1_000;
 /** The migration adds this to the stored amount, so a missed or repeated one shows. */
 const OFFSET = 1_000_000;
@@ -32,6 +34,11 @@ export class Purse extends StateMachine {
     this.book(id, -cents - 1);
     open(route[0]!).pass(id, cents, route.slice(1), ending);
     open(route[0]!).pass(id, 1, [], 'succeeds');
+  }
+
+  @cmd payWithWitness(id: number, cents: number, route: string[], ending: string): void {
+    open(WITNESS).pass(id, 0, [], 'succeeds');
+    this.pay(id, cents, route, ending);
   }
 
   /** Keeps 1 cent, and passes the rest on. The last purse keeps all. */
@@ -88,6 +95,7 @@ defineOperations(
   `
 machine Purse
 cmd pay(id: number, cents: number, route: string[], ending: string): void
+cmd payWithWitness(id: number, cents: number, route: string[], ending: string): void
 cmd pass(id: number, cents: number, route: string[], ending: string): void
 cmd confirm(id: number): void
 qry balance(): number
