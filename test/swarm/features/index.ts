@@ -16,6 +16,7 @@ import { idempotencyKeys } from './idempotency-keys.js';
 import { indexes } from './indexes.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
+import { linkedRollbacks } from './linked-rollbacks.js';
 import { liveQueries } from './live-queries.js';
 import { locks } from './locks.js';
 import { maps } from './maps.js';
@@ -88,6 +89,7 @@ export const FEATURES: readonly Feature[] = [
   semantics,
   versions,
   rollbacks,
+  linkedRollbacks,
   backups,
 ];
 
