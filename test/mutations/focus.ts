@@ -27,6 +27,8 @@ export const FOCUS = {
   // The same while the leader serves reads from its lease.
   firewalls: 'kill=2 refused=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2 leaseReads',
   owners: 'owners pauses transfer nodes=3 clients=3 thinkMs=40 durationMs=3000',
+  repairs: 'transactions unique-keys repairs nodes=1 clients=2 thinkMs=150 durationMs=6000',
+  savers: 'linked-rollbacks nodes=3 clients=1 thinkMs=150 durationMs=6000',
   refoundings: 'refoundings=2 durationMs=1000',
   snapshots: `kill=6 power-cut=4 split=3 isolation=6 broken-connection=3 reorder-storm=2 clock-jump=3
     transfer=3 snapshot=6 snapshotEntries=10,20,40`,

@@ -91,6 +91,22 @@ test.each(seeds(1))('faults and erasures tear no transaction: seed %i', { tags: 
   ),
 );
 
+test('repairs, erasures and rollbacks keep linked entities together', async () => {
+  const focus = 'transactions repairs erasures linked-rollbacks nodes=1 clients=2 thinkMs=80 durationMs=2000';
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const situations = ['transactions.repair-repaired', 'transactions.erased', 'linked-rollbacks.together'];
+  expect(situations.filter((name) => !counts[name])).toEqual([]);
+});
+
+test.each(seeds(1))('faults tear no linked repair or rollback: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(
+    seed,
+    'transactions unique-keys repairs linked-rollbacks durationMs=6000',
+    'kill transfer snapshot',
+  ),
+);
+
 test.each(seeds(1))('nested calls migrate their receivers: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(seed, 'transactions unique-keys upgrades upgradeAtMs=1500 restartShare=1', NODE_FAULTS),
 );

@@ -14,6 +14,7 @@ export const LINKED_REPAIRS: readonly Mutation[] = [
   },
   {
     name: 'linked repairs: the calls of the candidate link no keys',
+    focus: 'repairs',
     test,
     file: `${SOURCE}/candidate.ts`,
     find: 'this.#link(tracked.part, tracked, ownEffects);',
@@ -49,6 +50,7 @@ export const LINKED_REPAIRS: readonly Mutation[] = [
   },
   {
     name: 'linked repairs: a changed key does not stop the others',
+    focus: 'repairs',
     test,
     file: `${SOURCE}/feature.ts`,
     find: 'if (!this.#isCurrent(repair)) return this.#toResult(false);',
@@ -56,6 +58,7 @@ export const LINKED_REPAIRS: readonly Mutation[] = [
   },
   {
     name: 'linked repairs: a unique key gets a second holder',
+    focus: 'repairs',
     test,
     file: `${SOURCE}/feature.ts`,
     find: 'own.map((entries) => ({ ...entries, before: entries.stored })),',

@@ -129,6 +129,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: a receiver switches without its rolled-back caller',
+    focus: 'savers',
     test: RELEASES,
     file: `${MACHINE}/replica/upgrades.ts`,
     find: 'this.#assertFitsRollbacks(table, switching);',
