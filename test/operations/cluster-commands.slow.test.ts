@@ -1,6 +1,14 @@
 import { connect } from 'decoraft/client';
 import { createDeferred, noopLogger } from 'decoraft/internal/base';
-import { createSecret, createToken, type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
+import { UNIQUE_PART } from 'decoraft/internal/protocol';
+import {
+  createSecret,
+  createToken,
+  type DecoraftNode,
+  entities,
+  type NodeOptions,
+  startNode,
+} from 'decoraft/server';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -11,8 +19,10 @@ import { CounterClient } from '../../examples/counter/src/generated/counter.clie
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { Bucket } from '../backup/bucket.js';
+import { Ranked, ScoreClient } from '../indexes/scores.js';
 import { createDirectory } from '../monitoring/promtool.js';
 import { freePeers } from '../support/node-process.js';
+import { defineRelease } from '../support/releases.js';
 import { run } from '../../packages/cli/src/run.js';
 import { breakCounter } from './faulty-counter.js';
 
@@ -60,6 +70,27 @@ async function startCluster(ids: readonly string[], options: Partial<NodeOptions
   await eventually('status').toMatch(/^0: ID +ADDRESS.*leader.*users \(release 1\).*Healthy/s);
   return nodes;
 }
+
+it('names a unique index in the status until its duplicates are resolved', async () => {
+  class Unique extends Ranked {}
+  defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+  const peers = await freePeers(['a']);
+  const options = { id: 'a', peers, dataDir: createDirectory() };
+  vi.stubEnv('DECORAFT_SECRET', secret);
+  vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
+  const old = await startOne({ ...options, machines: { scores: entities(Ranked) } });
+  const client = await connect([old.address], {
+    token: await createToken({ secret, id: 'ada', roles: ['decoraft:admin'] }),
+  });
+  onTestFinished(() => client.close());
+  const scores = ScoreClient.entities(client, 'scores');
+  for (const key of ['one', 'twin']) await scores.get(key).add(1);
+  await old.close();
+  await startOne({ ...options, machines: { scores: entities(Unique) } });
+  await eventually('status').toMatch(/^0: .*need attention.*unique index scores.ranking has duplicates/s);
+  await scores.get('twin').add(1);
+  await eventually('status').toContain('Healthy');
+});
 
 it('changes the leader and the members of a secured cluster through one address', async () => {
   const [a, b, c] = await startCluster(['a', 'b', 'c']);

@@ -433,6 +433,8 @@ export interface GroupInfo {
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;
   readonly hasFailedEntities?: boolean;
+  /** The unique indexes whose build has found entities that share a key, as `machine.index`. */
+  readonly indexesWithDuplicates?: readonly string[];
   /** The machines whose timers, messages and runs an operator has paused. */
   readonly pausedMachines?: readonly string[];
   /** The workflows that have at least one paused run. Only the leader lists them. */

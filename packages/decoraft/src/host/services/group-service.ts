@@ -244,6 +244,7 @@ export class GroupService implements Service {
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
+      indexesWithDuplicates: node.replica.indexes.listWithDuplicates(),
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
       hasPendingUpgrades: this.#upgrades.isWaiting(node),

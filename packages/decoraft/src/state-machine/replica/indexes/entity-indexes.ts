@@ -86,6 +86,13 @@ export class EntityIndexes {
     }
   }
 
+  /** Returns the unique indexes that are built and still have duplicates, as `machine.index`. */
+  listWithDuplicates(): readonly string[] {
+    return this.getStatus(1)
+      .filter(({ duplicates, pending }) => pending === 0 && duplicates.length > 0)
+      .map(({ index, machine }) => `${machine}.${index}`);
+  }
+
   /** Returns a line for operators about each index that is being built, lacks entities, or is not unique. */
   describeProblems(): readonly string[] {
     return this.getStatus(MAX_NAMED_KEYS + 1).flatMap(({ duplicates, failed, index, machine, pending }) => {
