@@ -1,13 +1,18 @@
 import { Queues } from '@decoraft/collections';
-import type { Cluster } from 'decoraft/client';
-import { operationId, toEditCall, toInternalCall } from 'decoraft/internal/protocol';
+import { type Cluster, Secret } from 'decoraft/client';
+import { machineId, operationId, toEditCall, toInternalCall } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
-import { MOVES, SplitCluster } from '../split/support.js';
+import { ValueSlot } from '../../packages/decoraft/src/state-machine/features/operator/value-slot.js';
+import { VERSION_6 } from '../../packages/decoraft/src/state-machine/semantics/version-6.js';
+import { MOVES, SplitCluster, STAYS } from '../split/support.js';
+import { ChatClient } from '../tables/generated/chat.client.js';
+import { Chat } from '../tables/generated/operations.js';
 import { Script } from '../workflows/generated/operations.js';
+import { CustomerClient } from './generated/customer.client.js';
 import { IndexedTabClient } from './generated/indexed-tab.client.js';
-import { IndexedTab, Tab } from './generated/operations.js';
+import { Customer, IndexedTab, Tab } from './generated/operations.js';
 import { TabClient } from './generated/tab.client.js';
 
 let cluster: SplitCluster;
@@ -18,6 +23,8 @@ const createMachines = () => ({
   cafe: new Tab(),
   empty: new Tab(),
   tabs: entities(IndexedTab),
+  users: entities(Customer),
+  chat: new Chat(),
   queues: new Queues(),
   scripts: entities(Script),
 });
@@ -34,7 +41,7 @@ afterAll(() => cluster.close());
 
 function edit(text: string, seen: string, value: string): Promise<unknown> {
   const path = text.split('/');
-  const key = path[0] === 'tabs' ? path[1] : undefined;
+  const key = path[0] === 'tabs' || path[0] === 'users' ? path[1] : undefined;
   return cluster.during(client.command(toEditCall({ path, key, json: seen }, value)));
 }
 
@@ -93,6 +100,73 @@ it.each([
     '"cash"',
     3,
   ]);
+});
+
+describe('a row of a table', () => {
+  const getUser = (key: string) => CustomerClient.entities(client, 'users').get(key);
+
+  beforeAll(async () => {
+    for (const user of [MOVES, STAYS].map(getUser))
+      await cluster.during(
+        Promise.all([
+          user.bill('R-1', 3, 'tea'),
+          user.bill('R-2', 4, 'cake'),
+          user.addCard('visa', new Secret('4242')),
+        ]),
+      );
+  });
+
+  it('is edited in parts or as a whole, with its indexes and live queries', async () => {
+    const cents = getUser(MOVES).live.getCents('milk');
+    cents.subscribe(() => undefined);
+    await edit(`users/${MOVES}/invoices/1/lines/0/text`, '"tea"', '"milk"');
+    await cluster.until('the index has the row', () => cents.getSnapshot().value === 3);
+    const row = '{"number":"R-1","cents":3,"lines":[{"text":"milk"}]}';
+    await edit(`users/${MOVES}/invoices/1`, row, row.replace('3', '5'));
+    await cluster.until('the query has followed', () => cents.getSnapshot().value === 5);
+  });
+
+  it('is edited in a single machine', async () => {
+    await cluster.during(new ChatClient(client, 'chat').post({ author: 'ada', text: 'Helo' }));
+    await edit('chat/messages/0/text', '"Helo"', '"Hello"');
+    expect(read('chat/messages/0/text')).toMatchObject({ type: 'string', json: '"Hello"' });
+  });
+
+  it('keeps a secret next to the edited value', async () => {
+    const path = `users/${STAYS}/cards/"visa"`;
+    expect(() => read(path)).toThrow('a secret cannot be edited');
+    await edit(`${path}/holder`, '""', '"Ada"');
+    const cards = cluster
+      .getReplica('chat')
+      .machines.inspect(machineId('users'))!
+      .readTables(STAYS)
+      .get('cards')!;
+    expect(cards.index('digits').range({ equals: '4242', limit: 1 })).toMatchObject([
+      { value: { holder: 'Ada' } },
+    ]);
+  });
+
+  it.each([
+    ['invoices/1/number', '"R-1"', '"R-2"', /^AlreadyExists/],
+    ['invoices/1/lines', '[{"text":"tea"}]', '[]', 'CommandRejected'],
+    ['invoices/1/cents', '2', '5', 'has changed to 3'],
+    ['invoices/1/cents', '3', '"5"', 'a number'],
+    ['invoices/9', 'null', '{}', 'no such row'],
+    ['invoices/{}', 'null', '{}', 'a key must be'],
+    ['invoices', '[]', '[]', 'edit one of its rows'],
+  ])('refuses to change %s from %s to %s', async (path, seen, value, message) => {
+    await expect(edit(`users/${STAYS}/${path}`, seen, value)).rejects.toThrow(message);
+    expect(read(`users/${STAYS}/invoices/1`)?.json).toBe(
+      '{"number":"R-1","cents":3,"lines":[{"text":"tea"}]}',
+    );
+  });
+
+  it('is refused by version 6 of the semantics, with the error of rc.2', () => {
+    const { state } = cluster.getReplica('chat').machines.activations.of(machineId('users'))!;
+    expect(() => new ValueSlot(new Customer(), state!, ['invoices', '1'], 'row', VERSION_6.edits)).toThrow(
+      'InvalidArgument: row: a table cannot be edited; call a command',
+    );
+  });
 });
 
 it('calls an internal command, and corrects the NaN that it has left', async () => {

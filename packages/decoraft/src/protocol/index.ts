@@ -37,11 +37,13 @@ export {
   CALL_INTERNAL,
   EDIT_VALUE,
   type EditableValue,
+  formatRowKey,
   isOperatorCommand,
   MASK_SECRETS,
   OPERATOR_MACHINE,
   OPERATOR_METADATA,
   OPERATOR_NAME,
+  parseRowKey,
   toEditCall,
   toInternalCall,
 } from './operator-calls.js';

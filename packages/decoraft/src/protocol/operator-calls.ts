@@ -2,6 +2,7 @@
  * The changes that only an operator may make. They travel as commands of a machine that has no state, so they
  * run once, follow a key after a split, and are logged with their caller, like any other command.
  */
+import type { OrderedKey } from '../base/index.js';
 import { machineId, operationId } from './ids.js';
 import type { Operation, Schema } from './schema.js';
 
@@ -39,12 +40,27 @@ export const CALL_INTERNAL = /* @__PURE__ */ declare('call', {
 
 /** A field, or a value within a field, as an operator has seen it. */
 export interface EditableValue {
-  /** The machine, the key if it has entities, the field, and then properties, indexes and keys of Maps. */
+  /** The machine, the key if it has entities, the field, and then properties, indexes and keys of Maps or rows. */
   readonly path: readonly string[];
   readonly key: string | undefined;
   /** As TypeScript. */
   readonly type: string;
   readonly json: string;
+}
+
+/** Returns the segment of a path that names a row of a table: its key as JSON. */
+export function formatRowKey(key: OrderedKey): string {
+  if (typeof key === 'object') return `[${key.map(formatRowKey).join()}]`;
+  return typeof key === 'string' ? JSON.stringify(key) : `${key}`.replace('Infinity', '1e999');
+}
+
+/** Returns `undefined` unless the text is JSON. The table checks that the result is a valid key. */
+export function parseRowKey(text: string): OrderedKey | undefined {
+  try {
+    return (JSON.parse(text) as OrderedKey | null) ?? undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** A `MachineCall` of the client. */

@@ -313,5 +313,7 @@ export const VERSION_6 = {
     /** The sum of its parts, characters and bytes. */
     maxSize: 20_000,
     maxDepth: 32,
+    /** Whether the value may be a row of a table, or a part of a row. */
+    allowsRows: false,
   },
 };

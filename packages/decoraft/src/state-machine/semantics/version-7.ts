@@ -21,6 +21,7 @@ export const VERSION_7: typeof VERSION_6 = {
     debts: { stopsAt: { ordinary: 1, empty: 2, harmless: 2.5 }, shortStopsAtShare: 1.1, shortBytes: 256 },
   },
   splits: { ...VERSION_6.splits, reportsSweeps: true },
+  edits: { ...VERSION_6.edits, allowsRows: true },
   erasures: { ...VERSION_6.erasures, deletesCausedLetters: false },
   workflows: { ...VERSION_6.workflows, refusesLostSteps: true },
 };

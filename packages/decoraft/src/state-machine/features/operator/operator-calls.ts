@@ -81,8 +81,16 @@ export class OperatorCalls implements Feature {
   readValue(path: readonly string[]): EditableValue | undefined {
     const hasKey = this.#core.machines.inspect(this.#findId(path[0] ?? ''))?.entities !== undefined;
     if (path.length < (hasKey ? 3 : 2)) return undefined;
-    const { instances, key, openSlot } = this.#findTarget(path);
-    const { json, type } = openSlot(instances.read(key));
+    const { instances, key, machine, openSlot } = this.#findTarget(path);
+    // Reading a row may run the user's migration.
+    const { json, type } = this.#core.calls.runLocal(
+      { machine, method: `an edit of ${machine.name}`, key },
+      () => {
+        const self = instances.read(key);
+        const tables = this.#core.tables.open(self);
+        return tables ? tables.run(self.instance, () => openSlot(self)) : openSlot(self);
+      },
+    );
     return { path, key, type, json };
   }
 

@@ -1,4 +1,4 @@
-import { DecoraftError, findSecrets } from '../../../base/index.js';
+import { DecoraftError, findSecrets, type OrderedKey } from '../../../base/index.js';
 import {
   canonicalKey,
   checkValue,
@@ -12,12 +12,17 @@ import {
   getUnionOptions,
   isPlainObject,
   type NamedTypes,
+  parseRowKey,
   type Schema,
   type StateTypes,
   toJson,
   toObjectSchema,
 } from '../../../protocol/index.js';
+import type { AnyTable } from '../../api/table.js';
+import { toRejection } from '../../replica/registry/operation.js';
 import type { Semantics } from '../../semantics/versions.js';
+import { UniqueViolation } from '../../state/index-keys.js';
+import { getTable } from '../../state/table-fields.js';
 
 /** A property of an object, an element of an array, or an entry of a Map. */
 interface Place {
@@ -26,7 +31,14 @@ interface Place {
   readonly schema: Schema;
 }
 
-/** One value in the fields of an instance, with its declared type. Depends only on replicated state. */
+/** A copy of a row. An edit changes the copy, and then stores it in the table. */
+interface Row {
+  readonly table: AnyTable;
+  readonly key: OrderedKey;
+  readonly value: unknown;
+}
+
+/** One value in the fields or rows of an instance, with its declared type. Depends only on replicated state. */
 export class ValueSlot {
   readonly #where: string;
   readonly #limits: Semantics['edits'];
@@ -37,6 +49,7 @@ export class ValueSlot {
    * together.
    */
   readonly #union: Place | undefined;
+  readonly #row: Row | undefined;
 
   /**
    * @param path A field, and then properties, indexes and keys.
@@ -54,9 +67,14 @@ export class ValueSlot {
     this.#where = where;
     const type = findFieldType(state, field);
     if (!type) throw new DecoraftError('NotFound', `${where}: the group stores no field ${field}`);
-    if (findTableSchema(type.schema)) throw this.#refuse('a table cannot be edited; call a command');
+    const table = findTableSchema(type.schema);
     let place: Place = { container: instance, key: field, schema: type.schema };
+    if (table) {
+      this.#row = this.#readRow(getTable(instance, field), segments.shift());
+      place = { container: this.#row, key: 'value', schema: table.value };
+    }
     for (const segment of segments) {
+      if (this.#row) thaw(place);
       const container = readPlace(place);
       const key = findKey(container, segment);
       if (key === undefined)
@@ -90,15 +108,32 @@ export class ValueSlot {
    * @throws DecoraftError `InvalidArgument` unless the text is JSON of the declared type.
    */
   write(json: string): void {
-    const { container, key, schema } = this.#place;
+    const { schema } = this.#place;
     const value = this.#parse(json);
     if (!isSmall(value, this.#limits)) throw this.#refuse('the new value is too large; call a command');
     if (checkValue(schema, this.#types, value, this.#where) !== value)
       throw this.#refuse(`the new value has a property that ${this.type} does not declare; remove it`);
-    if (container instanceof Map) container.set(key, value);
-    else if (!Reflect.set(container, key, value))
-      throw this.#refuse('it is frozen; edit the value that contains it');
+    if (!writePlace(this.#place, value)) throw this.#refuse('it is frozen; edit the value that contains it');
     if (this.#union) checkValue(this.#union.schema, this.#types, readPlace(this.#union), this.#where);
+    if (this.#row) this.#storeRow(this.#row);
+  }
+
+  #readRow(table: AnyTable, segment: string | undefined): Row {
+    if (!this.#limits.allowsRows) throw this.#refuse('a table cannot be edited; call a command');
+    if (segment === undefined) throw this.#refuse('a whole table cannot be edited; edit one of its rows');
+    const key = parseRowKey(segment);
+    if (key === undefined || !table.has(key))
+      throw new DecoraftError('NotFound', `${this.#where}: the table has no such row; check its key`);
+    return { table, key, value: table.get(key) };
+  }
+
+  /** The indexes of the table may refuse the row. */
+  #storeRow({ key, table, value }: Row): void {
+    try {
+      table.set(key, value);
+    } catch (thrown) {
+      throw thrown instanceof UniqueViolation ? thrown : toRejection(thrown, this.#where);
+    }
   }
 
   #assertEditable(): void {
@@ -134,6 +169,20 @@ export class ValueSlot {
 
 function readPlace({ container, key }: Place): unknown {
   return container instanceof Map ? container.get(key) : Reflect.get(container, key);
+}
+
+/** Returns false if the container is frozen. */
+function writePlace({ container, key }: Place, value: unknown): boolean {
+  if (!(container instanceof Map)) return Reflect.set(container, key, value);
+  container.set(key, value);
+  return true;
+}
+
+/** Replaces an object or array of a row, which is frozen, by a copy that can be changed. */
+function thaw(place: Place): void {
+  const value = readPlace(place);
+  if (Array.isArray(value)) writePlace(place, value.slice());
+  else if (isPlainObject(value)) writePlace(place, { ...value });
 }
 
 /** Returns the key of an existing part. */
