@@ -94,8 +94,7 @@ async function capture(name, link, expected) {
     page.evaluate(`/3 problems/.test(document.body.innerText)`),
   );
   await resize(await page.evaluate('document.documentElement.scrollHeight'));
-  const { result } = await page.send('Page.captureScreenshot');
-  writeFileSync(join(ROOT, `docs/operations/${name}.png`), result.data, 'base64');
+  writeFileSync(join(ROOT, `docs/operations/${name}.png`), await page.takeScreenshot());
   console.log(`wrote docs/operations/${name}.png`);
 }
 

@@ -55,9 +55,9 @@ it('shows the rows of a table in pages', async () => {
   const path = ['chats', 'a', 'messages'];
   const [, field] = await allRows(DATA, ['chats', 'a']);
   expect(field).toMatchObject({ name: 'messages', type: 'Table of 120' });
-  expect(await allRows(DATA, ['chats'])).toMatchObject([{ size: expect.stringMatching(/^2\d kB/) }]);
-  expect((await allRows(DATA, path)).map(({ name }) => name)).toEqual(texts);
-  const [row] = (await page(DATA, path, { search: '77' })).table!.rows;
+  expect(await allRows(DATA, ['chats'])).toMatchObject([{ Size: expect.stringMatching(/^2\d kB/) }]);
+  expect((await allRows(DATA, path)).map(({ key }) => key)).toEqual(texts);
+  const [row] = (await page(DATA, path, { filter: '77' })).table!.rows;
   expect((await page(DATA, [...row!.path!, 'text'])).facts.at(-1)?.value).toBe('"77"');
   await expect(page(DATA, [...path, '120'])).rejects.toMatchObject({ code: 'NotFound' });
 });

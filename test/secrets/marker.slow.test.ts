@@ -136,9 +136,13 @@ async function useConsole({ address, client }: World): Promise<void> {
 async function followLinks(dashboards: DashboardsClient, machine: string, roots: readonly string[][]) {
   const paths = new Map<string, readonly string[]>(roots.map((path) => [path.join(), path]));
   for (const path of paths.values()) {
-    // The run that retries its step changes meanwhile, so a part of its journal may be gone.
-    const page = await dashboards.page('main', machine, { path }).catch(() => undefined);
-    for (const row of page?.table?.rows ?? []) if (row.path) paths.set(row.path.join(), row.path);
+    let after: string | undefined;
+    do {
+      // The run that retries its step changes meanwhile, so a part of its journal may be gone.
+      const page = await dashboards.page('main', machine, { path, after }).catch(() => undefined);
+      for (const row of page?.table?.rows ?? []) if (row.path) paths.set(row.path.join(), row.path);
+      after = page?.table?.next;
+    } while (after !== undefined);
   }
 }
 

@@ -46,7 +46,7 @@ it('the data browser of a child that is still importing names its parent', async
       .map((raft) => raft.groupStatus)
       .find(({ replica: { split } }) => !split.isReady && split.state.to > 0),
   );
-  const browser = createDataBrowser(replica);
+  const browser = createDataBrowser(replica, cluster.clock);
   const pages = [[], ['rooms'], ['rooms', MOVES]].map(async (path) =>
     browser.page!({}, { path, after: undefined, search: '', limit: 50, nowMs: 0 }),
   );

@@ -30,6 +30,7 @@ interface Answer {
   readonly params?: unknown;
   readonly error?: { readonly message: string };
   readonly result?: {
+    readonly data?: string;
     readonly result?: { readonly value?: unknown };
     readonly exceptionDetails?: { readonly text: string; readonly exception?: { description?: string } };
   };
@@ -112,6 +113,12 @@ export class Page {
     const thrown = result?.exceptionDetails;
     if (thrown) throw new Error(`${expression}: ${thrown.exception?.description ?? thrown.text}`);
     return result?.result?.value;
+  }
+
+  /** Returns a PNG. */
+  async takeScreenshot(): Promise<Buffer> {
+    const { result } = await this.send('Page.captureScreenshot');
+    return Buffer.from(result!.data!, 'base64');
   }
 
   async close(): Promise<void> {

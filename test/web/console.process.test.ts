@@ -3,9 +3,10 @@ import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect, listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
 import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
+import { writeFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, type TestContext } from 'vitest';
 import { BoardClient } from './generated/board.client.js';
 import { Board } from './generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
@@ -21,7 +22,8 @@ import { Ledger } from '../upgrades/rolling-upgrade/v2/generated/operations.js';
 import { BadTill, Till } from '../upgrades/tills.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
-import { Tab } from '../operator/generated/operations.js';
+import { addCustomers, describeCustomer } from '../operator/customers.js';
+import { Customer, Tab } from '../operator/generated/operations.js';
 import { TabClient } from '../operator/generated/tab.client.js';
 import { SecureCluster } from '../security/secure-cluster.js';
 import { MOVES } from '../split/support.js';
@@ -192,7 +194,64 @@ function operate(page: Page) {
   };
 }
 
+/** With `SCREENSHOTS=FOLDER`, saves a picture of each step. */
+async function correctInvoice(context: TestContext, userCount: number): Promise<void> {
+  const chromium = chromiumFor(context);
+  const { address } = await start({ machines: { users: entities(Customer) } });
+  const user = await addCustomers(later(await connect([address])), userCount);
+  const { email, key, name } = describeCustomer(userCount);
+  const page = later(await Page.open(chromium, `http://${address}/console`, ['--window-size=1440,780']));
+  const { click, fill, follow, read, see } = operate(page);
+  const capture = async (step: string): Promise<void> => {
+    const folder = process.env['SCREENSHOTS'];
+    if (folder) writeFileSync(`${folder}/console-${step}.png`, await page.takeScreenshot());
+  };
+  for (const label of ['Data', 'users']) await follow(label);
+  await see(/Key name email plan joined password .* u000001 Alan Costa .* \[secret\] .* u000050 /);
+  await click('section > .toolbar:last-child button:last-child');
+  await see(/Size u000051 .* u000100 /);
+
+  await fill('[aria-label="Searched field"]', 'email');
+  await fill('[type=search]', email);
+  await expect
+    .poll(read, { timeout: 180_000 })
+    .toContain(`Searched ${userCount.toLocaleString('en')}, to the end.`);
+  await see(`Size ${key} ${name} ${email}`);
+  await capture('search');
+
+  await fill('[type=search]', '');
+  await fill('[aria-label=Order]', 'byEmail');
+  await fill('[aria-label=Filter]', 'grace.');
+  await see(/Size u\d+ Grace Baker/);
+  await capture('table');
+  await fill('[aria-label=Filter]', email);
+  await see(`Size ${key} ${name} ${email}`);
+
+  for (const label of [key, 'invoices']) await follow(label);
+  await see(/Key number cents lines 1 R-1 1900 .* 2 R-2 19000 /);
+  await capture('rows');
+  await page.evaluate(`document.querySelectorAll('a.row')[1].click()`);
+  await see('cents number');
+  await click('.heading button');
+  await fill('textarea', '{ "number": "R-2", "cents": 1900, "lines": [{ "text": "June" }] }');
+  await capture('edit');
+  await click('dialog .primary');
+  await expect.poll(() => user.getCents('June')).toBe(1_900);
+  await follow('invoices');
+  await see('2 R-2 1900 ');
+  expect(page.console).toEqual([]);
+}
+
 describe('the console in Chromium', () => {
+  it('finds one of 600 users by email, and corrects one of her rows', (context) =>
+    correctInvoice(context, 600));
+
+  it(
+    'finds one of 100,000 users by email, and corrects one of her rows',
+    { tags: 'long', timeout: 600_000 },
+    (context) => correctInvoice(context, 100_000),
+  );
+
   it('leads from its first page to dead letters, and retries and discards them', async (context) => {
     const chromium = chromiumFor(context);
     const { address } = await start({ machines: { boxes: entities(Box) } });
@@ -416,7 +475,7 @@ describe('the console in Chromium', () => {
     await follow('Data');
     await see(/boards Board 1 /);
     await follow('boards');
-    await see(/sprint \d+ B/);
+    await see(/sprint \S*Ship it\S* \d+ B/);
     await follow('sprint');
     await see(/Array of 1 .*Ship it/);
     await BoardClient.entities(cluster, 'boards')

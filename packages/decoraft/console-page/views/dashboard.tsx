@@ -12,8 +12,9 @@ import {
 } from '../../src/dashboard/index.js';
 import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
-import { type Loaded, settle, usePoll } from '../hooks.js';
+import { settle } from '../hooks.js';
 import { resolveLink, toDashboardLink } from '../links.js';
+import { isScanning, RowControls, type RowSelection, usePage } from './dashboard-rows.js';
 import { Chart, Facts, Timeline, Value } from './dashboard-values.js';
 import { EditButton } from './edit.js';
 import { listProblems, Problems } from './overview.js';
@@ -23,6 +24,8 @@ interface Props extends ViewProps {
   readonly dashboard: DashboardRecord;
   readonly path: readonly string[];
 }
+
+const NO_SELECTION: RowSelection = { search: '' };
 
 /** The classes of a column: see `style.css`. */
 const CLASSES: Readonly<Record<NonNullable<DashboardField['type']>, string>> = {
@@ -135,27 +138,26 @@ function getColumns(
   return [...shown, ['Actions', 'fit buttons bare', (row) => renderButtons(row.actions, getName(row))]];
 }
 
+function describeEmpty(table: TableRecord, { filter, search }: RowSelection, isFirstPage: boolean): string {
+  if (table.scan?.error) return 'The list cannot be read.';
+  if (isScanning(table)) return 'Searching…';
+  if (search || filter) return 'Nothing matches.';
+  return isFirstPage ? table.empty : 'No further rows.';
+}
+
 export function Dashboard(props: Props) {
   const { dashboard, dashboardService, path } = props;
   const link = toDashboardLink(dashboard, path);
   /** `ends` has the last key of each previous page of rows. */
-  const first = { link, search: '', ends: [] as readonly string[] };
+  const first = { link, selection: NO_SELECTION, ends: [] as readonly string[] };
   const [latest, select] = useState(first);
-  const { ends, search } = latest.link === link ? latest : first;
+  const { ends, selection } = latest.link === link ? latest : first;
   const { doneCount, feedback, renderButtons } = useActions(props);
-  const source = usePoll<Loaded<PageRecord> & { readonly link: string }>(
-    async (previous) => {
-      const selection = { path, search, after: ends.at(-1) };
-      const loaded = await settle(dashboardService.page(dashboard.group, dashboard.machine, selection));
-      const keepsPage = previous?.link === link && loaded.error?.code !== 'NotFound';
-      return { link, ...(keepsPage && { value: previous.value }), ...loaded };
-    },
-    [link, search, ends.at(-1), doneCount],
-  );
-  // The previous page stays until the next one has loaded, so that a tab does not flicker.
-  const { error, value: page } = source.value ?? {};
-  const isLoading = source.value?.link !== link;
-  const next = page?.table?.next;
+  const read = (after = ends.at(-1)) =>
+    dashboardService.page(dashboard.group, dashboard.machine, { ...selection, path, after });
+  const { error, link: shownLink, value: page } = usePage(link, read, [selection, ends.at(-1), doneCount]);
+  const isLoading = shownLink !== link;
+  const next = page?.table && !isScanning(page.table) ? page.table.next : undefined;
   const problems = listProblems(dashboard);
   return (
     <>
@@ -175,7 +177,9 @@ export function Dashboard(props: Props) {
             {dashboard.hasRuns && path.length < 2 && (
               <ChangeRunsButton cluster={props.cluster} machine={dashboard.machine} />
             )}
-            {dashboard.machine === DATA_BROWSER.machine && <EditButton key={link} {...props} />}
+            {dashboard.machine === DATA_BROWSER.machine && !page.table?.scan && (
+              <EditButton key={link} {...props} />
+            )}
           </div>
         )}
         {path.length === 0 && <p class="muted">{dashboard.description}</p>}
@@ -209,36 +213,33 @@ export function Dashboard(props: Props) {
             </div>
           )}
           {page.table?.isSearchable && (
-            <input
-              type="search"
-              aria-label="Search"
-              aria-keyshortcuts="/"
-              placeholder="Search (press /)"
-              value={search}
-              onInput={(event) => select({ link, search: event.currentTarget.value, ends: [] })}
+            <RowControls
+              table={page.table}
+              selection={selection}
+              onChange={(change) => select({ link, selection: { ...selection, ...change }, ends: [] })}
             />
           )}
           {page.table && (
             <Table
-              class="flexible"
+              class={page.table.scan ? 'flexible fields' : 'flexible'}
               rows={page.table.rows}
               getKey={({ key }) => key}
               columns={getColumns(page.table, page, dashboard, renderButtons)}
             >
-              {search ? 'Nothing matches.' : ends.length > 0 ? 'No further rows.' : page.table.empty}
+              {describeEmpty(page.table, selection, ends.length === 0)}
             </Table>
           )}
           {(next !== undefined || ends.length > 0) && (
             <div class="toolbar">
               <button
                 disabled={ends.length === 0}
-                onClick={() => select({ link, search, ends: ends.slice(0, -1) })}
+                onClick={() => select({ link, selection, ends: ends.slice(0, -1) })}
               >
                 Previous
               </button>
               <button
                 disabled={next === undefined || next === ends.at(-1)}
-                onClick={() => select({ link, search, ends: [...ends, next!] })}
+                onClick={() => select({ link, selection, ends: [...ends, next!] })}
               >
                 Next
               </button>

@@ -6,8 +6,9 @@
  *
  * - `dashboard.ts`: the definition that users write. `records.ts`: the data that a node sends.
  * - `machine-dashboard.ts` runs a definition. `pages.ts` and `survey.ts` bound its results.
- * - `data-browser.ts`: a dashboard that shows the fields of all machines. `workflows/`: that of
- *   every workflow.
+ * - `data-browser.ts`: a dashboard that shows the fields of all machines. `data-lists.ts` reads entities and
+ *   rows for it, `data-table.ts` searches them, and `value-reader.ts` reads single values.
+ * - `workflows/`: the dashboard of every workflow.
  * - `dashboards.service.ts` serves them. `presentation.ts` is shared by the console and the command line.
  *
  * This file loads no server code; `server.ts` does.

@@ -5,8 +5,8 @@ import { decodeValue, encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import { type AnyMachine, type Dashboard, type DashboardQueries, findDashboard } from './dashboard.js';
 import { createDataBrowser } from './data-browser.js';
-import { type DashboardOwner, MAX_ROWS, shorten, toPageRecord } from './pages.js';
-import { DATA_BROWSER, type PageRecord, type PageSelection } from './records.js';
+import { type DashboardOwner, shorten, toPageRecord } from './pages.js';
+import { DATA_BROWSER, MAX_ROWS, type PageRecord, type PageSelection } from './records.js';
 import { Survey } from './survey.js';
 import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
@@ -64,7 +64,7 @@ export function openDataBrowser(group: DashboardGroup): MachineDashboard {
     types: {},
     version: 1,
   };
-  return new MachineDashboard(group, owner, createDataBrowser(group.replica));
+  return new MachineDashboard(group, owner, createDataBrowser(group.replica, group.ports.clock));
 }
 
 /** Runs the dashboard of one machine on this node's replica, within limits of time and size. */
@@ -98,9 +98,16 @@ export class MachineDashboard {
   }
 
   /** @throws DecoraftError `NotFound` for an unknown path; the errors of the dashboard. */
-  async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
+  async readPage({ after, path, search = '', ...dataSelection }: PageSelection): Promise<PageRecord> {
     const isStale = !(await this.#catchUp());
-    const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
+    const request = {
+      ...dataSelection,
+      path,
+      after,
+      search,
+      limit: MAX_ROWS,
+      nowMs: this.#getNode().logClock.now(),
+    };
     const page = await this.#read(PAGE_TIMEOUT_MS, async ({ nextTurn, queries }) => {
       await nextTurn();
       return this.definition.page ? this.definition.page(queries, request) : {};

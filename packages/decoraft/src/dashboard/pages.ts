@@ -5,15 +5,23 @@ import { encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import type { AnyMachine, DashboardAction, DashboardPage } from './dashboard.js';
 import type { PromptSignature } from './presentation.js';
-import type { ActionRecord, Cell, DashboardField, PageRecord, RowRecord, TableRecord } from './records.js';
+import {
+  type ActionRecord,
+  type Cell,
+  type DashboardField,
+  MAX_ROWS,
+  type PageRecord,
+  type RowRecord,
+  type TableRecord,
+} from './records.js';
 
-export const MAX_ROWS = 50;
 /** Keys, paths and the arguments of actions cannot be shortened. */
 const MAX_TABLE_BYTES = 524_288;
 const MAX_CELL_LENGTH = 200;
 const MAX_FACT_LENGTH = 10_000;
 
 type Page = DashboardPage<AnyMachine>;
+export type PageTable = NonNullable<Page['table']> & Pick<TableRecord, 'scan'>;
 
 /** The machine whose queries and commands a dashboard calls. */
 export type DashboardOwner = Pick<RegisteredMachine, 'id' | 'name' | 'operations' | 'types' | 'version'>;
@@ -38,8 +46,8 @@ export function toPageRecord(page: Page, source: Source): Omit<PageRecord, 'isSt
   };
 }
 
-function toTableRecord(table: NonNullable<Page['table']>, source: Source): TableRecord {
-  const { empty = 'Nothing to show.', hasMore = false, isSearchable = false } = table;
+function toTableRecord(table: PageTable, source: Source): TableRecord {
+  const { empty = 'Nothing to show.', hasMore = false, isSearchable = false, scan } = table;
   const columns = Object.entries(table.columns).map(([key, field]) => ({ ...field, key }));
   const rows: RowRecord[] = [];
   let bytes = 0;
@@ -60,7 +68,7 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
     rows.push(row);
   }
   const next = hasMore || rows.length < table.rows.length ? rows.at(-1)?.key : table.next;
-  return { columns, rows, next, isSearchable, empty };
+  return { columns, rows, next, isSearchable, empty, ...(scan && { scan }) };
 }
 
 function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source): ActionRecord {

@@ -1,6 +1,9 @@
 /** Name of the built-in service that serves dashboards. Its methods may change with every release. */
 export const DASHBOARD_SERVICE = 'decoraft.dashboards';
 
+/** The rows of one page. */
+export const MAX_ROWS = 50;
+
 export type DashboardTone = 'good' | 'warn' | 'bad';
 
 /** A column of a table, or a single value. */
@@ -133,9 +136,32 @@ export interface TableRecord {
   readonly next: string | undefined;
   readonly isSearchable: boolean;
   readonly empty: string;
+  readonly scan?: ScanRecord;
 }
 
-export interface PageSelection {
+/** Describes a table of entities or rows in the data browser. Such a table may have a `next` before it is full. */
+export interface ScanRecord {
+  /** The number of entities or rows that the request has read. */
+  readonly count: number;
+  /** The reason why the rest of the list cannot be read. */
+  readonly error: string | undefined;
+  readonly fields: readonly string[];
+  readonly indexes: readonly string[];
+  readonly isReversible: boolean;
+}
+
+/** Sorts and filters a table that has a {@link ScanRecord}. An empty text equals a missing one. */
+export interface DataSelection {
+  /** Without an index, the keys set the order. */
+  readonly index?: string;
+  readonly isReversed?: boolean;
+  /** The start of the keys in that order. */
+  readonly filter?: string;
+  /** Limits the search to one field. */
+  readonly field?: string;
+}
+
+export interface PageSelection extends DataSelection {
   readonly path: readonly string[];
   readonly after?: string | undefined;
   readonly search?: string | undefined;

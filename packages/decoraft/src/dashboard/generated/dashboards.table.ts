@@ -25,12 +25,15 @@ type FactRecord = { title: string; type?: "text" | "state" | "count" | "time" | 
 type PageRecord = { nowMs: number; isStale: boolean; actions: ActionRecord[]; facts: FactRecord[];
   chart: DashboardChart | undefined; timeline: DashboardBar[]; tabs: DashboardTab[]; table: TableRecord |
   undefined }
-type PageSelection = { path: string[]; after?: string | undefined; search?: string | undefined }
+type PageSelection = { index?: string; isReversed?: boolean; filter?: string; field?: string; path: string[];
+  after?: string | undefined; search?: string | undefined }
 type ProblemRecord = { tone: "bad" | "warn"; subject: string; message: string; path: string[] }
 type RowRecord = { key: string; values: Record<string, Cell>; path: string[] | undefined;
   link?: DashboardLink; actions: ActionRecord[] }
+type ScanRecord = { count: number; error: string | undefined; fields: string[]; indexes: string[];
+  isReversible: boolean }
 type TableRecord = { columns: { title: string; type?: "text" | "state" | "count" | "time" | "date" |
   "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
   DashboardTone>; key: string }[]; rows: RowRecord[]; next: string | undefined; isSearchable: boolean;
-  empty: string }
+  empty: string; scan?: ScanRecord }
 `;

@@ -17,6 +17,7 @@ export function createEntityInstances(store: EntityStore, core: ReplicaCore): In
       copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
+      getRecordBytes: (key) => store.getBytes(key),
       getUsage: (user) => store.getUsage(user),
       get userBytes() {
         return store.userBytes;

@@ -1,5 +1,7 @@
+import { declaresSecret, findFieldType } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
+import { getTable } from '../../state/table-fields.js';
 import type { OpenTables, TableOpener } from '../execution/open-tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -22,6 +24,8 @@ export interface StateInspector {
     key: string | undefined,
     awake?: RegisteredMachine,
   ) => ReadonlyMap<string, InspectedTable>;
+  /** Returns the indexes by which an operator may sort and filter a table. */
+  readonly listTableIndexes: (table: string) => readonly string[];
 }
 
 export function createInspector(
@@ -36,6 +40,12 @@ export function createInspector(
     readTables(key, awake) {
       const open = tables.open(awake ?? instances.read(key));
       return new Map(machine.tables.map((name) => [name, open!.get(name)]));
+    },
+    listTableIndexes(table) {
+      const type = machine.table.state && findFieldType(machine.table.state, table);
+      // An index may reveal a secret for its key. A filter would then disclose the text letter by letter.
+      if (type && declaresSecret([type.schema], type.types)) return [];
+      return Object.keys(getTable(machine.instance, table).indexes);
     },
     readFields(key, awake) {
       const exists = awake ? instances.keys?.visit(key!).exists : instances.keys?.exists(key);

@@ -60,6 +60,8 @@ export interface InstanceKeys {
   readonly listKeys: (prefix: string, after: string) => readonly string[];
   /** Returns the estimated size of an instance's state. */
   readonly getBytes: (key: string) => number;
+  /** Like {@link getBytes}, without the rows of tables. */
+  readonly getRecordBytes: (key: string) => number;
   /** Returns how much of its quotas a user has filled with these instances. */
   getUsage(user: string): Usage;
   /** The `storedBytes` of all users together. */
