@@ -31,6 +31,7 @@ defineRelease(GreedyAccount, FairAccount, PARTS);
 
 it.for(['before', 'after'])(
   'repairs whole transfers in each part, if the split comes %s the bad release',
+  { tags: 'long' },
   async (order) => {
     const workspace = new Workspace({
       'app.mjs': 'export const { machines, placement } = createCode();',

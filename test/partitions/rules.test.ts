@@ -8,7 +8,7 @@ import { createReplica, SharedLog, toCall } from '../nested/support.js';
 import { GroupLog } from '../split/group-log.js';
 import { count, MOVES, STAYS } from '../split/support.js';
 import { defineRelease } from '../support/releases.js';
-import { Firm, Memo } from './generated/operations.js';
+import { Firm, Memo, Till } from './generated/operations.js';
 import { createMachines, findTills } from './support.js';
 
 const start = () => new SharedLog([createReplica(createMachines())]);
@@ -106,5 +106,21 @@ describe('a class with data', () => {
     const message = expect.stringContaining('memos changes `partitioned`, which would move its keys');
     expect(deploy(parent, NewMemo).effects).toContainEqual(expect.objectContaining({ message }));
     expect(countRows(parent, key)).toBe(3);
+    expect(parent.replica.upgrades.findSplitObstacle()).toContain(
+      'memos has a release that changes `partitioned`',
+    );
+  });
+
+  it('prevents a split while its index has keys of other partitions', () => {
+    class OldTill extends Till {}
+    class NewTill extends OldTill {}
+    defineRelease(OldTill);
+    defineRelease(NewTill, OldTill, { partitioned: 'true' });
+    const replica = createReplica({ tills: entities(NewTill) });
+    const log = new SharedLog([replica], undefined, createReplica({ tills: entities(OldTill) }));
+    log.call('tills.book', 'acme/1', 5);
+    log.append({ ...replica.upgrades.createFirstProposal(), onlyFirst: false });
+    log.settle();
+    expect(replica.indexes.findSplitObstacle()).toContain('the index tills.byCents lacks "acme/1"');
   });
 });

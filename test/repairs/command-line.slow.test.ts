@@ -124,7 +124,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
     reason: expect.stringContaining('another state than the plan shows'),
   });
   expect(await decoraft('repair manual.json --force --with-results')).toMatch(/^0: Repaired/);
-  const [part] = [...node.groups].find(([, { replica }]) => replica.split.holds(STAYS)) ?? ['main'];
+  const [part] = [...node.groups].find(([, { replica }]) => replica.split.holdsPartition(STAYS)) ?? ['main'];
   const startMs = performance.now();
   await operator.whileHeld(part, () => account(STAYS).run('deposit', 2));
   expect(performance.now() - startMs).toBeGreaterThan(990);

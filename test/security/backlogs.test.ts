@@ -185,7 +185,7 @@ class Tree {
   }
 
   find(key: string): GroupLog {
-    return this.parts.find(({ replica }) => replica.split.holds(key))!;
+    return this.parts.find(({ replica }) => replica.split.holdsPartition(key))!;
   }
 
   /** Splits the part of a key at a fraction of all slots. */

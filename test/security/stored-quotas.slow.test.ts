@@ -224,7 +224,7 @@ test('a split moves holdings, and the messages that wait for a turn', () => {
   for (const part of [log, child]) {
     part.append({ kind: 'advance-time' });
     part.giveTurn(ADA);
-    const own = keys.filter((key) => part.replica.split.holds(key));
+    const own = keys.filter((key) => part.replica.split.holdsPartition(key));
     expect(own.length).toBeGreaterThan(0);
     expect([part.getUsed(ADA, 'entities'), part.getUsed(ADA, 'messages')]).toEqual([own.length, 0]);
     for (const key of own) expect(part.read(key).received).toEqual(count(7));

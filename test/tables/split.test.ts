@@ -40,7 +40,7 @@ it(
     const child = parent.startSplit(SLOT_COUNT / 2);
     const stepBytes: number[] = [];
     for (let step = 0; !child.replica.split.isReady; step++) {
-      for (const log of parent.replica.split.holds(MOVES) ? [parent, unsplit] : [])
+      for (const log of parent.replica.split.holdsPartition(MOVES) ? [parent, unsplit] : [])
         log.run((self) => {
           self.add(20);
           self.words.delete(2 * step + 1);

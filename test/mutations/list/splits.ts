@@ -131,7 +131,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/scenarios.slow.test.ts',
     title: 'lets no command overtake one that has not reached',
     point: 'C39',
-    file: 'packages/decoraft/src/client/commands/command-executor.ts',
+    file: 'packages/decoraft/src/client/group-client.ts',
     find: '    this.#keepOrder(child, client);\n',
     replace: '',
   },

@@ -49,13 +49,13 @@ export const erasures: Feature = {
     const audited = new Map<string, readonly number[]>();
     function erase(stage: Stage, key: string): void {
       for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
-        if (!isLeader || !replica.split.isReady || !replica.split.holds(key)) continue;
+        if (!isLeader || !replica.split.isReady || !replica.split.holdsPartition(key)) continue;
         if (!replica.machines.activations.of(machineId('dossiers'))) continue;
         const { proposer } = groupStatus.node!;
         stage.operator.request(stage.cluster.node(id)!, 'erase', async () => {
           const { index, outcome } = await proposer.proposeOwn(createErasure('dossiers', key));
           check(outcome.kind === 'value', 'erasures-apply', `the erasure of ${key} has failed`);
-          if (replica.split.holds(key)) erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
+          if (replica.split.holdsPartition(key)) erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
           note();
         });
       }

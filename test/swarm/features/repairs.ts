@@ -101,7 +101,7 @@ export const repairs: Feature = {
 /** A replay only sees the states between two entries. */
 function mayPlan({ appliedIndex, machines, split, visibleIndex }: Replica, key: string): boolean {
   const isActive = machines.activations.of(machineId('tallies')) !== undefined;
-  return isActive && split.isReady && split.holds(key) && appliedIndex === visibleIndex;
+  return isActive && split.isReady && split.holdsPartition(key) && appliedIndex === visibleIndex;
 }
 
 /**

@@ -5,7 +5,7 @@
  * advances by at least one step: it reaches the next part, or it runs. The wait ends when no part has queued anything
  * since the round before. A busy group always has, so the wait also ends after enough rounds for the longest path.
  */
-import { type Clock, DecoraftError, sleep } from '../base/index.js';
+import { type Clock, DecoraftError, hasCode, sleep } from '../base/index.js';
 import type { ChildGroup, QueueProgress, SplitInfo } from '../protocol/index.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 
@@ -30,11 +30,17 @@ interface Visit {
 export async function waitForMessages(root: Part, clock: Clock, options: CallOptions): Promise<void> {
   const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const lateness = `messages may still be pending after ${timeoutMs} ms; retry, or raise timeoutMs`;
 
   const describe = async (part: Part) => {
     const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
-    if (leftMs <= 0) refuse(`messages are still pending after ${timeoutMs} ms; retry, or raise timeoutMs`);
-    const { children, queues } = await part.describe({ ...options, timeoutMs: leftMs });
+    if (leftMs <= 0) refuse(lateness);
+    const { children, queues } = await part
+      .describe({ ...options, timeoutMs: leftMs })
+      .catch((thrown: unknown) => {
+        if (hasCode(thrown, 'DeadlineExceeded')) refuse(lateness);
+        throw thrown;
+      });
     return { children, queues: queues ?? refuse('a node still runs 1.0.0-rc.2; finish its upgrade') };
   };
   const drain = async (part: Part, first: readonly QueueProgress[]): Promise<void> => {

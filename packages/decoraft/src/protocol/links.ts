@@ -75,11 +75,11 @@ export function findSplitObstacle(table: Linked): string | undefined {
   const [link] = listLinks(table);
   const index = listUniqueIndexes(table).find((name) => !isLocalIndex(table, name));
   const problem = 'which needs all entities in one group';
-  const remedy = 'declare `static readonly partitioned = true` in a class of entities';
+  const remedy = 'declare `static readonly partitioned = true` in its class, as the guide Grow describes';
   if (link && !hasPartitions(table))
     return `reaches ${link.receiver} with ref(), ${problem}; ${remedy}, or send messages instead`;
   if (!index) return undefined;
-  const toLocal = hasPartitions(table) ? 'remove its option `global`' : remedy;
+  const toLocal = hasPartitions(table) ? 'make it unique only within each partition' : remedy;
   return `has the unique index ${index}, ${problem}; ${toLocal}, or make the unique value the key of an entity`;
 }
 

@@ -248,7 +248,7 @@ export class GroupService implements Service {
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
       hasPendingUpgrades: this.#upgrades.isWaiting(node),
-      splitObstacle: node.replica.upgrades.findSplitObstacle(),
+      splitObstacle: node.replica.upgrades.findSplitObstacle() ?? node.replica.indexes.findSplitObstacle(),
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),
     };

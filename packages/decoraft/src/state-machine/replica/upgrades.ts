@@ -86,13 +86,19 @@ export class Upgrades {
     return this.#machines.isRemoved(machine) || this.#options.rows.hidden.has(machine);
   }
 
-  /** Describes the first class that keeps the group from being split. It may still wait for its first call. */
+  /** Describes the classes that keep the group from being split. They may still wait for their first calls. */
   findSplitObstacle(): string | undefined {
-    for (const { name, table } of [...this.#machines.active(), ...this.#machines.registered()]) {
+    const obstacles = new Set<string>();
+    for (const { id, name, table } of [...this.#machines.active(), ...this.#machines.registered()]) {
       const obstacle = findSplitObstacle(table);
-      if (obstacle) return `${name} ${obstacle}`;
+      if (obstacle) obstacles.add(`${name} ${obstacle}`);
+      // The new part would begin with that release, and never match its parent.
+      if (hasPartitions(table) !== hasPartitions(this.#machines.activations.of(id) ?? table))
+        obstacles.add(
+          `${name} has a release that changes \`partitioned\`, and is not active; deploy one that the group can run`,
+        );
     }
-    return undefined;
+    return [...obstacles].join('. Also, ') || undefined;
   }
 
   /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */

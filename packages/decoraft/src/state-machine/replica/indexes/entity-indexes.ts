@@ -93,6 +93,22 @@ export class EntityIndexes {
       .map(({ index, machine }) => `${machine}.${index}`);
   }
 
+  /** A split makes partitions final, so the indexes must first have shown that the stored entities fit them. */
+  findSplitObstacle(): string | undefined {
+    const { activations } = this.#core.machines;
+    const names = activations.listed
+      .filter(({ machine }) => hasPartitions(activations.of(machine)))
+      .map(({ name }) => name);
+    if (names.length === 0) return undefined;
+    const found = this.getStatus(1).find(
+      ({ failed, machine, pending }) => names.includes(machine) && pending + failed.length > 0,
+    );
+    if (!found) return undefined;
+    const subject = `the index ${found.machine}.${found.index}`;
+    if (found.pending > 0) return `${subject} is being built; retry later`;
+    return `${subject} lacks ${formatKeys(found.failed)}; find the error in the log, and correct the index or roll back`;
+  }
+
   /** Returns a line for operators about each index that is being built, lacks entities, or is not unique. */
   describeProblems(): readonly string[] {
     return this.getStatus(MAX_NAMED_KEYS + 1).flatMap(({ duplicates, failed, index, machine, pending }) => {
