@@ -3,7 +3,7 @@
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
-import { machineId } from 'decoraft/internal/protocol';
+import { machineId, toEditCall } from 'decoraft/internal/protocol';
 import { getNewestSemantics } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, createToken, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
@@ -67,6 +67,7 @@ async function run(): Promise<Expected['results']> {
   await (await visit(first)).close();
   await untilReleased(cluster);
   await usePurses(first, cluster);
+  await editRow(first, cluster);
   await startErrands(first);
   await getRelay(cluster).start(1);
   await useBuiltInMachines(cluster);
@@ -182,6 +183,14 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await admin.resume();
   await admin.resolveMessages('discard', { state: 'failed', key: '9' });
   admin.close();
+}
+
+async function editRow(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  const key = 'edited';
+  await getPurses(cluster).get(key).add(100);
+  await using operator = await signIn(node, { secret: SECRET });
+  const seen = { path: ['purses', key, 'gains', '0'], key, json: '100' };
+  await operator.group('shop').command(toEditCall(seen, '200'));
 }
 
 /** Runs of a user, which wait through the split and the change of their code. */
