@@ -25,7 +25,7 @@ export const Firm: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../firm.machine.ts': '7935e78f',
+    '../firm.machine.ts': '0d0a9715',
   },
 });
 export type Firm = Source;

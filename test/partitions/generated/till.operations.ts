@@ -36,7 +36,7 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../firm.machine.ts': '7935e78f',
+    '../firm.machine.ts': '0d0a9715',
   },
 });
 export type Till = Source;

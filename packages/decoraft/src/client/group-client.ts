@@ -28,7 +28,7 @@ import type { NodeRouter } from './connection/nodes.js';
 import type { CallOptions } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
-import { type Part, waitForMessages } from './message-wait.js';
+import { type QueueSource, waitForMessages } from './message-wait.js';
 import { LivePages, type PageSource } from './reads/live-pages.js';
 import type { LiveSink, RunningQuery } from './reads/live-query.js';
 import { LiveStream } from './reads/live-stream.js';
@@ -132,13 +132,13 @@ export class GroupClient {
 
   /** See `Cluster.waitForMessages`. */
   waitForMessages(options: CallOptions): Promise<void> {
-    return waitForMessages(this.#toPart(), this.#options.ports.clock, options);
+    return waitForMessages(this.#toQueueSource(), this.#options.ports.clock, options);
   }
 
-  #toPart(): Part {
+  #toQueueSource(): QueueSource {
     return {
       describe: (options) => this.#describe('linearizable', options),
-      getChild: (child) => this.#addChild(child).#toPart(),
+      getChild: (child) => this.#addChild(child).#toQueueSource(),
     };
   }
 

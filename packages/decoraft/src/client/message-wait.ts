@@ -14,10 +14,10 @@ const MAX_CHAIN_LENGTH = 4;
 const MAX_POLL_MS = 100;
 
 /** A group, or one part of it. */
-export interface Part {
+export interface QueueSource {
   /** Must be linearizable, and must make later queries of this part see at least the same state. */
   describe(options: CallOptions): Promise<SplitInfo>;
-  getChild(child: ChildGroup): Part;
+  getChild(child: ChildGroup): QueueSource;
 }
 
 /** The state of a part at the beginning of a round. */
@@ -27,12 +27,12 @@ interface Visit {
 }
 
 /** See `Cluster.waitForMessages`. */
-export async function waitForMessages(root: Part, clock: Clock, options: CallOptions): Promise<void> {
+export async function waitForMessages(root: QueueSource, clock: Clock, options: CallOptions): Promise<void> {
   const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const lateness = `messages may still be pending after ${timeoutMs} ms; retry, or raise timeoutMs`;
 
-  const describe = async (part: Part) => {
+  const describe = async (part: QueueSource) => {
     const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
     if (leftMs <= 0) refuse(lateness);
     const { children, queues } = await part
@@ -43,14 +43,14 @@ export async function waitForMessages(root: Part, clock: Clock, options: CallOpt
       });
     return { children, queues: queues ?? refuse('a node still runs 1.0.0-rc.2; finish its upgrade') };
   };
-  const drain = async (part: Part, first: readonly QueueProgress[]): Promise<void> => {
+  const drain = async (part: QueueSource, first: readonly QueueProgress[]): Promise<void> => {
     let queues = first;
     for (let pollMs = 1; queues.some(({ done }, at) => done < first[at]!.added); pollMs *= 2) {
       await sleep(clock, Math.min(pollMs, MAX_POLL_MS), signal);
       queues = (await describe(part)).queues;
     }
   };
-  const runRound = async (part: Part, depth: number): Promise<readonly Visit[]> => {
+  const runRound = async (part: QueueSource, depth: number): Promise<readonly Visit[]> => {
     const { children, queues } = await describe(part);
     const visits = children.map((child) => runRound(part.getChild(child), depth + 1));
     const [below] = await Promise.all([Promise.all(visits), drain(part, queues)]);

@@ -56,12 +56,14 @@ export function planRollback(replica: ReplicaCore, request: RollbackRequest): re
       hasRuns: isWorkflow(machines.find(machine)!.active.table),
     };
   });
-  const switches = selectMachines(all, request).map((machine) => planSwitch(machine, request.to));
+  const switches = selectMachines(all, request).map((machine) =>
+    refuseMisfit(replica, planSwitch(machine, request.to)),
+  );
   const tables = all.map(({ active }) => {
     const planned = switches.find(({ definition }) => definition.machine === active.activated.machine);
     return planned ? toActivatedOperations(planned.definition) : active;
   });
-  return switches.map((planned) => refuseMisfit(replica, refuseBrokenLinks(planned, tables)));
+  return switches.map((planned) => refuseBrokenLinks(planned, tables));
 }
 
 function refuseMisfit({ upgrades }: ReplicaCore, { definition, step }: PlannedSwitch): PlannedSwitch {
