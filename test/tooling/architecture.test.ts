@@ -191,6 +191,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@jridgewell/sourcemap-codec': ['project'],
   aws4fetch: ['storage'],
   commander: ['cli'],
+  '@duckdb/node-api': ['cli'],
+  'csv-parse': ['cli'],
   '@opentelemetry/api': ['entries'],
   esbuild: ['codegen'],
   'ts-morph': ['codegen'],
@@ -198,7 +200,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:http': ['rpc'],
   'node:net': ['rpc'],
   'node:cluster': ['rpc'],
-  'node:stream': ['rpc'],
+  // The parser of CSV is a stream.
+  'node:stream': ['rpc', 'cli'],
   // `collections` reads uploads that a parser has written to disk.
   'node:fs': ['descriptors', 'sandbox', 'project', 'storage', 'codegen', 'cli', 'collections'],
   // `rpc` reads certificate files.

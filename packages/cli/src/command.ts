@@ -18,6 +18,8 @@ export interface Terminal {
   readonly cwd: string;
   /** Writes a line to standard output. */
   readonly print: (line: string) => void;
+  /** Like {@link print}, but keeps control characters, unless the output is a terminal. */
+  readonly printData?: (line: string) => void;
   /** Writes a line to standard error. */
   readonly printError: (line: string) => void;
   /**

@@ -135,6 +135,7 @@ export function createSafeTerminal(terminal: Terminal): Terminal {
   return {
     ...terminal,
     print: (text) => terminal.print(escapeLines(text)),
+    printData: (text) => terminal.print(terminal.printOver ? escapeLines(text) : text),
     printError: (text) => terminal.printError(escapeLines(text)),
   };
 }

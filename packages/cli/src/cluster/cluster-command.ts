@@ -92,7 +92,7 @@ export function defineClusterCommand({
 
 /** Connects to the main group for the duration of `work`. */
 export async function withCluster<Result>(
-  { addresses, terminal, timeoutMs }: Invocation,
+  { addresses, terminal, timeoutMs }: Pick<Invocation, 'addresses' | 'terminal' | 'timeoutMs'>,
   work: (cluster: Cluster) => Promise<Result>,
 ): Promise<Result> {
   const logger: Logger = {

@@ -68,16 +68,17 @@ export async function loadApp(given: string | undefined, cwd: string, signal: Ab
 }
 
 /** Imports a package of the user's project. */
-async function importFrom(path: string, specifier: string): Promise<unknown> {
+export async function importFrom(path: string, specifier: string): Promise<unknown> {
   let resolved: string;
   try {
     resolved = createRequire(path).resolve(specifier);
   } catch (cause) {
-    const next =
-      specifier === 'tsx'
-        ? 'run `npm install --save-dev tsx`, or pass the compiled file'
-        : 'run `npm install`';
-    throw new UsageError(`${path} needs the package ${specifier.split('/')[0]}; ${next}`, { cause });
+    const isOwn = specifier.startsWith('decoraft/');
+    const install = isOwn
+      ? 'decoraft; run `npm install`'
+      : `${specifier}; run \`npm install --save-dev ${specifier}\``;
+    const alternative = specifier === 'tsx' ? ', or pass the compiled file' : '';
+    throw new UsageError(`${path} needs the package ${install}${alternative}`, { cause });
   }
   return import(pathToFileURL(resolved).href);
 }

@@ -7,12 +7,13 @@ import {
   type Replay,
   type ReplayOptions,
 } from 'decoraft/internal/replay';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type CliCommand, EXIT, type ExitCode, parseText, type Terminal } from '../command.js';
 import { readEnvFile } from '../credentials.js';
 import { ByteProgress, createInterruptSignal, formatBytes, formatNumber, Interrupted } from '../output.js';
+import { createScratch, type Scratch } from '../scratch.js';
 import { APP_HELP } from './app.js';
 
 /** One run of a command that reads a history. */
@@ -75,13 +76,13 @@ export async function withHistory<Options>(
   afterInterrupt = 'nothing was changed',
 ): Promise<ExitCode> {
   const { showProgress, terminal } = withProgress(given);
-  const directories: string[] = [];
+  let scratch: Promise<Scratch> | undefined;
   async function createTemporaryDirectory(): Promise<string> {
-    directories.push(await mkdtemp(join(tmpdir(), 'decoraft-replay-')));
-    return directories.at(-1)!;
+    scratch ??= createScratch(tmpdir());
+    return mkdtemp(join((await scratch).path, 'data-'));
   }
   loadBackupVariables(terminal.cwd);
-  const from = source.includes('://') ? source : resolve(terminal.cwd, source);
+  const from = resolveLocation(source, terminal);
   const signal = createInterruptSignal(terminal);
   try {
     return (
@@ -94,8 +95,13 @@ export async function withHistory<Options>(
   } finally {
     interceptStartNode(undefined);
     given.printOver?.('');
-    for (const directory of directories) await rm(directory, { recursive: true, force: true });
+    await (await scratch)?.remove();
   }
+}
+
+/** Returns a URL or an absolute path. */
+export function resolveLocation(location: string, { cwd }: Terminal): string {
+  return location.includes('://') ? location : resolve(cwd, location);
 }
 
 /** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */
@@ -118,7 +124,7 @@ function withProgress(given: Terminal): Pick<Invocation<object>, 'showProgress' 
       // Each step measures its own speed.
       if (shown?.label !== label)
         shown = { label, bar: new ByteProgress({ ...given, print: given.printError }, label) };
-      shown.bar.show(done, total, step === 'replaying' ? formatNumber : formatBytes);
+      shown.bar.show(done, total, ['replaying', 'dumping'].includes(step) ? formatNumber : formatBytes);
     },
   };
 }
@@ -194,7 +200,7 @@ export function parseIndex(text: string): number {
 }
 
 /** Requires a zone: the operator's computer and the logs rarely have the same. */
-function parseTime(text: string): Date {
+export function parseTime(text: string): Date {
   const [, day = ''] =
     /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
   const time = new Date(text.replace(' ', 'T'));

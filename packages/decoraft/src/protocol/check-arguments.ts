@@ -1,7 +1,7 @@
 /**
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
-import { DecoraftError, isSecret, toWellFormed } from '../base/index.js';
+import { DecoraftError, isDeeperThan, isSecret, toWellFormed } from '../base/index.js';
 import { dropUndeclared } from './drop-undeclared.js';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { isPlainObject, type NamedTypes, type ObjectSchema, type Operation, type Schema } from './schema.js';
@@ -62,6 +62,16 @@ export function checkValue(schema: Schema, types: NamedTypes, value: unknown, wh
   const match = new SchemaMatcher(types).match(schema, value);
   if (typeof match !== 'number') throw createMismatchError(where, match);
   return match > 0 ? dropUndeclared(schema, types, value) : value;
+}
+
+/** A check is recursive, so it skips stored values that are deeper or cyclic. */
+export const MAX_CHECKED_DEPTH = 100;
+
+/** Like {@link checkValue}, but accepts what a command can store under the type: also `NaN` and invalid Dates. */
+export function checkStoredValue(schema: Schema, types: NamedTypes, value: unknown, where: string): void {
+  if (isDeeperThan(MAX_CHECKED_DEPTH, value)) return;
+  const match = new SchemaMatcher(types, { takesNaN: true }).match(schema, value);
+  if (typeof match !== 'number') throw createMismatchError(where, match);
 }
 
 /** Whether `value` matches `schema`. Undeclared properties are ignored. */

@@ -16,7 +16,14 @@
  */
 export * from './ids.js';
 export type * from './schema.js';
-export { getUnionOptions, isPlainObject, type Code, type Fingerprint, type Migration } from './schema.js';
+export {
+  getBaseKind,
+  getUnionOptions,
+  isPlainObject,
+  type Code,
+  type Fingerprint,
+  type Migration,
+} from './schema.js';
 export {
   BUNDLE_PART,
   carryFields,
@@ -55,7 +62,7 @@ export {
   getSchemaParts,
   toObjectSchema,
 } from './schema-parts.js';
-export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
+export { checkArguments, checkStoredValue, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,
   argumentsSchema,
@@ -180,7 +187,7 @@ export {
   type Signature,
 } from './table-text.js';
 export * from './live-queries.js';
-export { fromJson, parseEnteredValue, parseValue, toJson, toRevealedJson } from './json-values.js';
+export { fromJson, fromText, parseEnteredValue, parseValue, toJson, toRevealedJson } from './json-values.js';
 export {
   checkEntityKey,
   compareKeys,
@@ -205,6 +212,9 @@ export {
   findStaleField,
   findTableSchema,
   hasTables,
+  findRowsSchema,
+  parseStateTypes,
+  type StateSchemas,
   TABLE_ROWS,
 } from './state-types.js';
 export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
@@ -302,6 +312,7 @@ export {
   MAX_ERASED_ENTITIES,
 } from './erasures.js';
 export * from './indexes.js';
+export * from './imports.js';
 export * from './links.js';
 export * from './partitions.js';
 export * from './pages.js';

@@ -253,7 +253,8 @@ function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
   return typeof json === 'string' ? fromText(json, kind) : json;
 }
 
-function fromText(text: string, kind: string): unknown {
+/** Returns the text itself if it is not a value of that kind. */
+export function fromText(text: string, kind: string): unknown {
   if (kind === 'bigint' && BIGINT_TEXT.test(text)) return BigInt(text);
   if (kind === 'number' && /^-?Infinity$/.test(text)) return Number(text);
   if (kind === 'date' && isDateText(text)) return new Date(text);

@@ -63,8 +63,10 @@ export class SchemaMatcher {
    * Results of schemas that may compare a part several times. Without them, each level would double the time.
    */
   #known: Memo<Match> | undefined;
+  readonly #takesNaN: boolean;
 
-  constructor(types: NamedTypes) {
+  constructor(types: NamedTypes, options?: { readonly takesNaN: boolean }) {
+    this.#takesNaN = options?.takesNaN ?? false;
     this.#types = types;
   }
 
@@ -91,7 +93,7 @@ export class SchemaMatcher {
       case 'object':
         return isPlainObject(value) ? this.#matchObject(schema, value) : { schema, value };
       default:
-        return matchesLeaf(schema, value) ? 0 : { schema, value };
+        return matchesLeaf(schema, value, this.#takesNaN) ? 0 : { schema, value };
     }
   }
 
@@ -101,7 +103,7 @@ export class SchemaMatcher {
    */
   getContainers(schema: Schema, value: unknown): readonly Schema[] | undefined {
     const { containers, others, tag } = this.#getOptions(schema);
-    for (const option of others) if (matchesLeaf(option, value)) return undefined;
+    for (const option of others) if (matchesLeaf(option, value, this.#takesNaN)) return undefined;
     const kind = getContainerKind(value);
     if (kind === 'object' && tag)
       return tag.options.get((value as Properties)[tag.name]) ?? containers.object;
@@ -220,8 +222,8 @@ export class SchemaMatcher {
   }
 }
 
-/** `NaN` and invalid Dates match nothing but `unknown`. False for schemas with parts. */
-function matchesLeaf(schema: Schema, value: unknown): boolean {
+/** Without `takesNaN`, `NaN` and invalid Dates match nothing but `unknown`. False for schemas with parts. */
+function matchesLeaf(schema: Schema, value: unknown, takesNaN: boolean): boolean {
   switch (schema.kind) {
     case 'unknown':
       return true;
@@ -230,13 +232,13 @@ function matchesLeaf(schema: Schema, value: unknown): boolean {
     case 'null':
       return value === null;
     case 'number':
-      return typeof value === 'number' && !Number.isNaN(value);
+      return typeof value === 'number' && (takesNaN || !Number.isNaN(value));
     case 'boolean':
     case 'bigint':
     case 'string':
       return typeof value === schema.kind;
     case 'date':
-      return value instanceof Date && !Number.isNaN(value.getTime());
+      return value instanceof Date && (takesNaN || !Number.isNaN(value.getTime()));
     case 'secret':
       return isSecret(value);
     case 'bytes':

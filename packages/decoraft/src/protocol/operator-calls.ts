@@ -14,7 +14,7 @@ export const MASK_SECRETS = 'decoraft-mask-secrets';
 /** The console and the command line send this with all calls. */
 export const OPERATOR_METADATA = { [MASK_SECRETS]: '1' } as const;
 
-function declare(name: string, parameters: Readonly<Record<string, Schema>>): Operation {
+export function declare(name: string, parameters: Readonly<Record<string, Schema>>): Operation {
   return {
     id: operationId(name),
     name,

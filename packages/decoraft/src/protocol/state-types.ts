@@ -3,13 +3,14 @@
  * tell whether the stored state fits its code, whether that state is in a snapshot or only in the log.
  */
 import { isDeeperThan } from '../base/index.js';
-import { checkValue } from './check-arguments.js';
+import { checkValue, MAX_CHECKED_DEPTH } from './check-arguments.js';
 import { describeDifference, findSchemaDifferences } from './compatibility.js';
 import {
   getBaseKind,
   getUnionOptions,
   isPlainObject,
   type NamedTypes,
+  resolveSchema,
   type Schema,
   type StateTypes,
 } from './schema.js';
@@ -101,10 +102,31 @@ function parseTypes({ fields, types = {} }: StateTypes, opaque: Schema): NamedTy
   return { ...Object.fromEntries(Array.from(names, (name) => [name, opaque])), ...named };
 }
 
-/** The check is recursive, so it skips values that are deeper or cyclic. */
-const MAX_CHECKED_DEPTH = 100;
+export interface StateSchemas {
+  readonly fields: ReadonlyMap<string, Schema>;
+  /** Any value matches a type without a schema. */
+  readonly types: NamedTypes;
+}
 
-const schemasByState = new WeakMap<StateTypes, { fields: ReadonlyMap<string, Schema>; types: NamedTypes }>();
+const schemasByState = new WeakMap<StateTypes, StateSchemas>();
+
+export function parseStateTypes(state: StateTypes): StateSchemas {
+  const schemas = schemasByState.get(state) ?? {
+    fields: new Map(Object.entries(state.fields).map(([field, type]) => [field, parseSchema(type)])),
+    types: parseTypes(state, UNKNOWN),
+  };
+  schemasByState.set(state, schemas);
+  return schemas;
+}
+
+/** Returns the types of the keys and values of a field, if it is a table or a Map. */
+export function findRowsSchema(
+  { fields, types }: StateSchemas,
+  field: string,
+): ReturnType<typeof findTableSchema> {
+  const schema = resolveSchema(fields.get(field) ?? UNKNOWN, types);
+  return schema.kind === 'map' ? schema : findTableSchema(schema);
+}
 
 /**
  * Checks values against the types of their fields.
@@ -112,11 +134,7 @@ const schemasByState = new WeakMap<StateTypes, { fields: ReadonlyMap<string, Sch
  * @throws DecoraftError `InvalidArgument` with the path in the value and the expected type.
  */
 export function checkFields(state: StateTypes, values: Iterable<[string, unknown]>, where: string): void {
-  const schemas = schemasByState.get(state) ?? {
-    fields: new Map(Object.entries(state.fields).map(([field, type]) => [field, parseSchema(type)])),
-    types: parseTypes(state, UNKNOWN),
-  };
-  schemasByState.set(state, schemas);
+  const schemas = parseStateTypes(state);
   for (const [field, value] of values)
     if (!isDeeperThan(MAX_CHECKED_DEPTH, value))
       checkValue(schemas.fields.get(field) ?? UNKNOWN, schemas.types, value, `${where}: ${field}`);

@@ -13,6 +13,7 @@
  * - `cut.ts`: finds states of the parts of a split group that fit together; `relations.ts` reads them.
  * - `plan-restore.ts`: chooses the state and the new index of each group.
  * - `restore.ts`: writes a state as the first node of a new cluster.
+ * - `dump/`: writes a state as tables for other programs. Start with `dump.ts`.
  * - `survivor.ts`: tells whether the parts in a data directory can continue as they are.
  * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
  *
@@ -55,5 +56,10 @@ export {
 export { openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
 export { hasErasures } from './erase-again.js';
-// The command line copies the states that it compares and prints.
-export { copyGraph } from '../state-machine/index.js';
+export type { CopyOptions } from './dump/cluster-copy.js';
+export type { DumpOptions, DumpResult } from './dump/dump.js';
+export { type Cells, COLUMN, type ColumnType, getColumnType, Layout, readCell } from './dump/layout.js';
+export type { ImportDestination } from './dump/rehearsal.js';
+export { isMissing, type TableDescription, toUniqueName } from './dump/tables.js';
+// The command line copies the states that it compares and prints, and checks and encodes those that it imports.
+export { checkImportedData, copyGraph, encodeImportedData } from '../state-machine/index.js';

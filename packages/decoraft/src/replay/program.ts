@@ -1,4 +1,7 @@
 import { CorrectedReplay, type CorrectedReplayOptions } from './corrected-replay.js';
+import { ClusterCopy, type CopyOptions } from './dump/cluster-copy.js';
+import { dump, type DumpOptions, type DumpResult } from './dump/dump.js';
+import { ImportRehearsal } from './dump/rehearsal.js';
 import { findMachines, type NodeMachines } from './machines.js';
 import { Replay, type ReplayOptions } from './replay.js';
 import { restoreBackup, type RestoreOptions, type RestoreResult } from './restore.js';
@@ -12,6 +15,8 @@ export interface Program {
   openReplay(options: Omit<ReplayOptions, 'machines' | 'membership'>): Promise<Replay>;
   openCorrectedReplay(options: CorrectedReplayOptions): Promise<CorrectedReplay>;
   restore(options: RestoreOptions): Promise<RestoreResult>;
+  dump(options: DumpOptions): Promise<DumpResult>;
+  openImportRehearsal(options: CopyOptions): Promise<ImportRehearsal>;
 }
 
 export function toProgram({ groups, machines, membership, placement }: NodeMachines): Program {
@@ -20,6 +25,8 @@ export function toProgram({ groups, machines, membership, placement }: NodeMachi
     openReplay: (options) => Replay.open({ ...options, ...findMachines(node, options.chain.group) }),
     openCorrectedReplay: (options) => CorrectedReplay.open(node, options),
     restore: (options) => restoreBackup({ ...options, ...node }),
+    dump: (options) => dump(node, options),
+    openImportRehearsal: async (options) => new ImportRehearsal(await ClusterCopy.open(node, options)),
   };
 }
 

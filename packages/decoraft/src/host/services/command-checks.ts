@@ -3,6 +3,7 @@ import {
   type Call,
   getCalls,
   getSession,
+  IMPORT_MACHINE,
   MAX_BATCH_ARGUMENT_BYTES,
   OPERATOR_MACHINE,
   type Proposal,
@@ -200,7 +201,7 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
         continue;
       const own = replica.keys.unwrap(getCalls(checked)[at]!);
       // An operator may be correcting the very data that has caused the fault.
-      if (own.machine === OPERATOR_MACHINE) continue;
+      if (own.machine === OPERATOR_MACHINE || own.machine === IMPORT_MACHINE) continue;
       const described = replica.checker.describe(checked.kind === 'command' ? 'cmd' : 'sub', own, principal);
       const refusal = containment.quarantine.findRefusal(identifyCall(described), origin.session);
       if (refusal) reject(findings, call, refusal);

@@ -4,7 +4,7 @@ import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '..
 import { getNodeName, type GroupMember } from '../../protocol/index.js';
 import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../raft/index.js';
 import { findTable } from '../../replay/index.js';
-import { decodeValue, encodeValue, type Method, type Service } from '../../rpc/index.js';
+import { type CallContext, decodeValue, encodeValue, type Method, type Service } from '../../rpc/index.js';
 import { crc32, exportSnapshot, type NodeLog } from '../../storage/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
@@ -56,7 +56,7 @@ export class BackupService implements Service {
         kind: 'stream',
         name: BACKUP_METHOD,
         access: [ADMIN_ROLE],
-        handle: (_, { signal }) => this.#stream(signal),
+        handle: (_, context) => this.#stream(context),
       },
       {
         kind: 'stream',
@@ -112,9 +112,12 @@ export class BackupService implements Service {
     }
   }
 
-  async *#stream(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#stream({ caller, signal }: CallContext): AsyncGenerator<Uint8Array> {
     const { ports } = this.#group;
     const { log, node } = this.#getRunning();
+    ports.logger.log('info', 'an operator copies all data, for a backup or a dump', {
+      principal: caller?.principal.id,
+    });
     const preparing = takeCurrentSnapshot(node, log, signal);
     let release: (() => void) | undefined;
     try {

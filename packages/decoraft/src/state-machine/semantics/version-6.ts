@@ -29,6 +29,8 @@ export const VERSION_6 = {
     hasDigests: false,
     /** Whether actor, payer and owner may differ: see `replica/timers/attribution.ts`. */
     hasAttribution: false,
+    /** Whether the group takes the calls of `decoraft import`. */
+    takesImports: false,
   },
 
   /**

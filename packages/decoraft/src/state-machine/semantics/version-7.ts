@@ -8,7 +8,7 @@ export const VERSION_7: typeof VERSION_6 = {
   ...VERSION_6,
   version: 7,
   ownSnapshots: { maxTestedBytes: 16_384, isCorrectable: true },
-  commands: { ...VERSION_6.commands, hasDigests: true, hasAttribution: true },
+  commands: { ...VERSION_6.commands, hasDigests: true, hasAttribution: true, takesImports: true },
   messages: {
     ...VERSION_6.messages,
     keepsOrder: true,

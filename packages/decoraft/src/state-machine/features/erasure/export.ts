@@ -51,7 +51,7 @@ export function exportEntity(
 }
 
 /** Leaves out the seed of a run, from which its idempotency keys follow. */
-function describeState({ codec }: ErasableReplica, state: unknown): object {
+export function describeState({ codec }: ErasableReplica, state: unknown) {
   const { $run: run, ...fields } = Object(state) as { readonly $run?: RunRecord };
   if (!run) return { fields: state };
   const decode = (value: Encoded | undefined): unknown => value && codec.decode(keyToBytes(value));

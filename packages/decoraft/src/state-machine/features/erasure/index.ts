@@ -17,11 +17,19 @@
  * their own code can change those without breaking them for other users.
  */
 export type { CleanupFailures, FailedCleanup } from './cleanup.js';
-export { exportEntity, type ExportedEntity, exportLetter, exportRows, type RowPage } from './export.js';
+export {
+  describeState,
+  exportEntity,
+  type ExportedEntity,
+  exportLetter,
+  exportRows,
+  type RowPage,
+} from './export.js';
 export {
   createMatcher,
   type Finding,
   findTraces,
+  listLetters,
   listOwnerAddresses,
   listPrincipals,
   type Matcher,

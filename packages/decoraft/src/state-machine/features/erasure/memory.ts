@@ -28,6 +28,10 @@ export class ErasureMemory {
     return this.#forgottenUntilMs;
   }
 
+  get records(): readonly ErasureRecord[] {
+    return Array.from(this.#times, ([fingerprint, timeMs]) => ({ fingerprints: [fingerprint], timeMs }));
+  }
+
   /** Returns `ErasureRecord.timeMs`, or 0 if no such erasure is known. */
   getTimeMs(fingerprint: string): number {
     return this.#times.get(fingerprint) ?? 0;

@@ -238,7 +238,7 @@ function createConflictError(where: string, current: string): DecoraftError {
 /**
  * Fills the derived fields as after a restart, but within the transaction: the hook may refuse the new value.
  */
-function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
+export function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
   const where = `${name}.restored`;
   resetDerived(instance, derived);
   try {

@@ -20,7 +20,7 @@
  * command, so it may be an estimate, and replicas need not agree on it.
  */
 import { hasCode, type Principal, unreachable } from '../../../base/index.js';
-import type { Call, SessionId } from '../../../protocol/index.js';
+import { type Call, IMPORT_MACHINE, type SessionId } from '../../../protocol/index.js';
 import { type BoundOperation, describeCommand } from '../../replica/registry/operation.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { RunningCommand } from '../../replica/execution/running-command.js';
@@ -75,6 +75,7 @@ export function findGrowth(
   // key does not count as growth either, because the stored keys have a limit of their own.
   if (keys.hasKnownKey(call, principal)) return undefined;
   const command = keys.unwrap(call);
+  if (command.machine === IMPORT_MACHINE) return { reason: 'an import adds data' };
   const bound = dispatcher.resolve('cmd', command);
   const position = commands.peekPosition(session, principal);
   const finding = examine({ core: replica, bound, args: command.args, position });

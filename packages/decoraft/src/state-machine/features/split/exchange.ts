@@ -105,7 +105,7 @@ export class SplitExchange {
 }
 
 /** Returns the parts of an item up to `part`; none if its sender has abandoned it in between. */
-function join({ incomplete }: Link, part: ItemPart): ItemPart[] {
+export function join({ incomplete }: Pick<Link, 'incomplete'>, part: ItemPart): ItemPart[] {
   if (part.offset === 0) return [part];
   const last = incomplete.at(-1);
   return last && last.offset + last.bytes.length === part.offset ? [...incomplete, part] : [];

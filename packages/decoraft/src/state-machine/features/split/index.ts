@@ -4,3 +4,4 @@
  */
 export type { Link, SplitState } from './split-state.js';
 export { createChildSnapshot, readSplitState } from './split-section.js';
+export { listMessagesInFlight } from './in-flight.js';

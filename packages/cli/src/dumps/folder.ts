@@ -1,0 +1,112 @@
+/** A dump as JSON Lines: a folder with one file for each table, and a manifest that lists them. */
+import { getErrorMessage } from 'decoraft/internal/base';
+import type { DumpOptions, DumpResult, TableDescription } from 'decoraft/internal/replay';
+import { createReadStream } from 'node:fs';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { loadApp } from '../history/app.js';
+import type { Invocation } from '../history/history-command.js';
+import { formatCount, formatNumber } from '../output.js';
+import { prepareCopy, type SourceFlags } from './source.js';
+
+const MANIFEST = 'manifest.json';
+const FORMAT = 1;
+const MAX_LINE_LENGTH = 2 ** 28;
+
+export interface Manifest extends DumpResult {
+  readonly format: number;
+}
+
+export interface Line {
+  /** From 1. */
+  readonly number: number;
+  readonly text: string;
+}
+
+export const getTablePath = (folder: string, table: string): string =>
+  join(folder, `${basename(table)}.jsonl`);
+
+/** Fills an empty folder, and flushes its files. */
+export async function writeFolder(
+  invocation: Invocation<SourceFlags>,
+  folder: string,
+  selects: DumpOptions['selects'],
+): Promise<Manifest> {
+  const { options, signal, terminal } = invocation;
+  const program = await loadApp(options.app, terminal.cwd, signal);
+  const result = await program.dump({
+    ...(await prepareCopy(invocation)),
+    revealsSecrets: options.revealSecrets ?? false,
+    selects,
+    write: (table, lines) => appendFile(getTablePath(folder, table), lines),
+  });
+  const manifest = { format: FORMAT, ...result };
+  for (const { name } of result.tables) await appendFile(getTablePath(folder, name), '', { flush: true });
+  await writeFile(join(folder, MANIFEST), `${JSON.stringify(manifest, undefined, 2)}\n`, { flush: true });
+  return manifest;
+}
+
+export async function readDumpManifest(folder: string): Promise<Manifest> {
+  try {
+    const manifest = JSON.parse(await readFile(join(folder, MANIFEST), 'utf8')) as Manifest;
+    if (manifest.format === FORMAT) return manifest;
+    throw new Error(`it has the format ${manifest.format}, but this version reads ${FORMAT}`);
+  } catch (cause) {
+    throw new Error(
+      `${folder} is not a complete dump: ${getErrorMessage(cause)}; pass a result of \`decoraft dump\``,
+      { cause },
+    );
+  }
+}
+
+/** Yields the text of a file in pieces. @param onRead Receives the bytes so far. */
+export async function* readText(path: string, onRead?: (bytes: number) => void): AsyncGenerator<string> {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  const stream = createReadStream(path);
+  try {
+    for await (const chunk of stream) {
+      yield decoder.decode(chunk as Buffer, { stream: true });
+      onRead?.(stream.bytesRead);
+    }
+    yield decoder.decode();
+  } catch (cause) {
+    throw new Error(`cannot read ${path}: ${getErrorMessage(cause)}; it must be a complete file in UTF-8`, {
+      cause,
+    });
+  }
+}
+
+/**
+ * Yields the lines that are not blank. Unlike `node:readline`, it does not end a line at U+2028, which JSON may contain.
+ *
+ * @param table Its description in the manifest. Another number of rows is an error.
+ */
+export async function* readLines(
+  path: string,
+  table?: TableDescription,
+  onRead?: (bytes: number) => void,
+): AsyncGenerator<Line> {
+  let rest = '';
+  let number = 0;
+  let rowCount = 0;
+  function* split(piece: string): Generator<Line> {
+    const texts = piece.split('\n');
+    texts[0] = rest + texts[0]!;
+    rest = texts.pop()!;
+    if (rest.length > MAX_LINE_LENGTH)
+      throw new Error(`${path}:${number + 1}: the line is too long; write one row per line`);
+    for (const text of texts) {
+      number += 1;
+      if (text.trim() === '') continue;
+      rowCount += 1;
+      yield { number, text };
+    }
+  }
+  for await (const piece of readText(path, onRead)) yield* split(piece);
+  yield* split('\n');
+  if (!table || rowCount === table.rowCount) return;
+  throw new Error(
+    `${path} has ${formatCount(rowCount, 'row')}, but was written with ${formatNumber(table.rowCount)}; ` +
+      `copy the dump again, or correct its rowCount in ${MANIFEST} after an edit`,
+  );
+}

@@ -1,0 +1,89 @@
+/** The origin of the data of `dump`, `sql` and a dry run of `import`: a running cluster, or a backup. */
+import type { Command } from 'commander';
+import { type CopyOptions, hasErasures, openSource } from 'decoraft/internal/replay';
+import { takeBackup } from 'decoraft/server';
+import { createAddressesOption, parseAddressList } from '../cluster/cluster-command.js';
+import { parseText, UsageError } from '../command.js';
+import { readCredentials } from '../credentials.js';
+import { APP_HELP } from '../history/app.js';
+import { type Invocation, parseList, parseTime, resolveLocation } from '../history/history-command.js';
+
+export interface SourceFlags {
+  readonly addresses?: string;
+  readonly from?: string;
+  readonly at?: Date;
+  readonly cluster?: readonly string[];
+  readonly erasures?: string;
+  readonly revealSecrets?: true;
+  readonly app?: string;
+}
+
+export function addSourceOptions(command: Command): Command {
+  return command
+    .addOption(createAddressesOption())
+    .option('--from <backup>', 'Read a backup or a data directory instead of the running cluster.', parseText)
+    .option('--at <time>', 'With --from: the state at this time, such as 2026-03-01T14:30:00Z.', parseTime)
+    .option(
+      '--cluster <id,…>',
+      'With --from, if several clusters have used it: see `decoraft backups`.',
+      parseList,
+    )
+    .option(
+      '--erasures <location>',
+      'With --from: the continuous backup that has recorded later erasures, or `none`. Default: those of the cluster at --addresses.',
+      parseText,
+    )
+    .option('--reveal-secrets', 'Show the texts of secrets, which an import needs.')
+    .option('--app <module>', APP_HELP, parseText);
+}
+
+/** Takes a temporary backup, unless the flags name one. */
+export async function prepareCopy(invocation: Invocation<SourceFlags>): Promise<CopyOptions> {
+  const {
+    createTemporaryDirectory: createDirectory,
+    from,
+    options,
+    showProgress: onProgress,
+    signal,
+  } = invocation;
+  const { at, cluster, erasures } = options;
+  const common = { createDirectory, onProgress, signal };
+  if (options.from !== undefined)
+    return { ...common, from, at, cluster, ...(await findErasures(invocation)) };
+  if (at ?? cluster ?? erasures)
+    throw new UsageError('--at, --cluster and --erasures apply to a backup; add --from');
+  return { ...common, from: await copyCluster(invocation) };
+}
+
+/** A backup still has the data that was erased after it. */
+async function findErasures(invocation: Invocation<SourceFlags>): Promise<Partial<CopyOptions>> {
+  const { from, options, signal, terminal } = invocation;
+  const { addresses, erasures } = options;
+  if (erasures !== undefined)
+    return erasures === 'none' ? {} : { erasures: resolveLocation(erasures, terminal) };
+  const source = await openSource(from, { signal });
+  if (addresses) {
+    terminal.printError('Reading the erasures of the running cluster. To do without it, pass --erasures.');
+    return { laterBackup: await copyCluster(invocation) };
+  }
+  for (const group of source.groups) if (await hasErasures(source, group, 0)) return {};
+  throw new UsageError(
+    `${options.from} may have data that was erased later; pass the --addresses of the cluster, ` +
+      'its continuous backup as --erasures, or `--erasures none` if nothing was erased since',
+  );
+}
+
+async function copyCluster(invocation: Invocation<SourceFlags>): Promise<string> {
+  const { createTemporaryDirectory, options, showProgress, signal, terminal } = invocation;
+  const from = parseAddressList(options.addresses);
+  const to = await createTemporaryDirectory();
+  await takeBackup({
+    ...readCredentials(terminal),
+    from,
+    to,
+    signal,
+    onProgress: ({ description: { dataBytes, group }, doneBytes }) =>
+      showProgress({ step: 'copying', group, done: doneBytes, total: dataBytes }),
+  });
+  return to;
+}

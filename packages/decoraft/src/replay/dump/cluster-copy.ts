@@ -1,0 +1,189 @@
+import { DecoraftError } from '../../base/index.js';
+import {
+  DEFAULT_GROUP,
+  encodeProposal,
+  encodeTimestampedProposal,
+  type ErasureRecord,
+  getRootGroup,
+  isChildGroup,
+  type Proposal,
+} from '../../protocol/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
+import { listMessagesInFlight, type SplitState } from '../../state-machine/features/split/index.js';
+import { CacheBudget, type Message, type Replica } from '../../state-machine/index.js';
+import { ErasureRepeater } from '../erase-again.js';
+import { type Chain, findStart, formatTime } from '../history.js';
+import { findMachines, hasPlacement, type NodeMachines } from '../machines.js';
+import { fitTogether, selectAll } from '../plan-restore.js';
+import { createLocalSupervisor } from '../read-ahead.js';
+import type { Relations } from '../cut.js';
+import type { WithReplay } from '../relations.js';
+import { Replay } from '../replay.js';
+import { openSource, type Selection } from '../sources.js';
+
+/** Each entity is used once, so a larger cache would only take memory. */
+const CACHE_BYTES = 16 * 2 ** 20;
+
+export interface CopyOptions extends Selection {
+  /** A backup or a data directory. */
+  readonly from: string;
+  /** A continuous backup whose erasures apply, in addition to those of `from`. */
+  readonly erasures?: string | undefined;
+  /** A later backup of the same cluster. The erasures that its state remembers apply too. */
+  readonly laterBackup?: string | undefined;
+  /** Returns a new directory, which the caller removes in the end. */
+  readonly createDirectory: () => Promise<string>;
+  readonly signal: AbortSignal;
+  readonly onProgress: (progress: { group: string; step: string; done: number; total: number }) => void;
+}
+
+type Position = NonNullable<Relations['position']>;
+
+/** One consistent moment of a cluster, in which all known erasures have happened. */
+export class ClusterCopy {
+  readonly #node: NodeMachines;
+  readonly #options: CopyOptions;
+  readonly #cache = new CacheBudget(CACHE_BYTES);
+  /** By the name of the part. Each parent precedes its children. */
+  readonly #positions = new Map<string, Position>();
+  /** Of the parts that were opened. */
+  readonly #splits = new Map<string, SplitState>();
+  #repeater!: ErasureRepeater;
+  #later: ClusterCopy | undefined;
+
+  /** Throws like `restoreBackup`. */
+  static async open(node: NodeMachines, options: CopyOptions): Promise<ClusterCopy> {
+    const copy = new ClusterCopy(node, options);
+    const source = await openSource(options.from, options);
+    const selected = await selectAll(source, options, source.groups);
+    const cut = hasPlacement(node) ? await fitTogether(source, selected, copy.#withReplay) : selected;
+    for (const part of [...cut.keys()].toSorted((one, other) => getPartNumber(one) - getPartNumber(other))) {
+      const { position } = cut.get(part)!;
+      if (position) copy.#positions.set(part, position);
+    }
+    const recorder = options.erasures === undefined ? undefined : await openSource(options.erasures, options);
+    copy.#repeater = await ErasureRepeater.open(source, recorder, copy.timeMs);
+    return copy;
+  }
+
+  private constructor(node: NodeMachines, options: CopyOptions) {
+    this.#node = node;
+    this.#options = options;
+  }
+
+  /** The latest log time of any group. */
+  get timeMs(): number {
+    return Math.max(...Array.from(this.#positions.values(), ({ timeMs }) => timeMs));
+  }
+
+  /** The names that users know, `main` first. */
+  get groups(): readonly string[] {
+    const others = [...this.#positions.keys()].filter(
+      (part) => !isChildGroup(part) && part !== DEFAULT_GROUP,
+    );
+    return [DEFAULT_GROUP, ...others.toSorted()];
+  }
+
+  /** Yields the parts of a group that hold keys, the root first. The caller must close each. */
+  async *openParts(group: string): AsyncGenerator<Replay> {
+    const laterErasures = await this.#readLaterErasures(group);
+    for (const [part, { chain, index, timeMs }] of this.#positions) {
+      if (getRootGroup(part) !== group) continue;
+      const parent = [...this.#splits.values()].find(({ children }) =>
+        children.some((child) => child.group === part),
+      );
+      // Until its hand-over, a child only has copies.
+      if (isChildGroup(part) && !parent) continue;
+      const replay = await this.#openReplay(chain);
+      const { replica } = replay;
+      try {
+        await replay.startAt(findStart(chain, index));
+        await replay.runTo(index);
+        replica.calls.supervisor = createLocalSupervisor(part);
+        if (parent && !replica.split.isReady) finishHandOver(replica, part, parent);
+        await this.#repeater.repeat(part, replica, [
+          ...(await this.#repeater.read(part, timeMs)),
+          ...laterErasures,
+        ]);
+      } catch (thrown) {
+        await replay.close();
+        throw thrown;
+      }
+      this.#splits.set(part, replica.split.state);
+      yield replay;
+    }
+  }
+
+  /**
+   * Returns the messages between the parts of a group. Must follow {@link openParts}. Returns `undefined` if they may
+   * contain erased data, because an erasure cannot search the queues.
+   */
+  listMessagesInFlight(group: string): readonly Message[] | undefined {
+    if (this.#repeater.result.incompleteGroups.some((part) => getRootGroup(part) === group)) return undefined;
+    const parts = [...this.#splits].filter(([part]) => getRootGroup(part) === group);
+    return parts.flatMap(([part, { links }]) =>
+      links.flatMap((link) => {
+        const opposite = this.#splits
+          .get(link.group)
+          ?.links.find((one) => one.group === part && one.lane === link.lane);
+        return listMessagesInFlight({ encode: encodeValue, decode: decodeValue }, link, opposite);
+      }),
+    );
+  }
+
+  async #readLaterErasures(group: string): Promise<readonly ErasureRecord[]> {
+    const { createDirectory, laterBackup: from, onProgress, signal } = this.#options;
+    if (from === undefined) return [];
+    this.#later ??= await ClusterCopy.open(this.#node, { from, createDirectory, onProgress, signal });
+    const records: (readonly ErasureRecord[])[] = [];
+    for await (const replay of this.#later.openParts(group)) {
+      const { forgottenUntilMs, records: own } = replay.replica.erasures.memory;
+      await replay.close();
+      records.push(own);
+      if (forgottenUntilMs < this.timeMs) continue;
+      const problem = `the cluster only remembers its erasures since ${formatTime(forgottenUntilMs)}`;
+      throw new DecoraftError('NotFound', `${problem}; pass its continuous backup as --erasures`);
+    }
+    return records.flat();
+  }
+
+  async #openReplay(chain: Chain): Promise<Replay> {
+    const { createDirectory, onProgress, signal } = this.#options;
+    return Replay.open({
+      ...findMachines(this.#node, chain.group),
+      chain,
+      cache: this.#cache,
+      scratchDirectory: await createDirectory(),
+      signal,
+      onProgress: (progress) => onProgress({ group: chain.group, ...progress }),
+    });
+  }
+
+  readonly #withReplay: WithReplay = async (chain, work) => {
+    const replay = await this.#openReplay(chain);
+    try {
+      return await work(replay);
+    } finally {
+      await replay.close();
+    }
+  };
+}
+
+const getPartNumber = (part: string): number => (isChildGroup(part) ? Number(part.split('--').at(-1)) : 1);
+
+/** The parent has given up the keys, but their last changes are still in its queue. */
+function finishHandOver(child: Replica, name: string, parent: SplitState): void {
+  const { outgoing } = parent.links.find(({ group, lane }) => group === name && lane === 'state')!;
+  applyLocally(child, { kind: 'deliver', group: child.split.state.parent, lane: 'state', parts: outgoing });
+  if (!child.split.isReady)
+    throw new DecoraftError(
+      'Unavailable',
+      `${name} cannot finish its split at this moment; retry, or choose another moment`,
+    );
+}
+
+/** Applies an entry that no cluster has. */
+export function applyLocally(replica: Replica, proposal: Proposal): void {
+  const data = encodeTimestampedProposal(replica.time, encodeProposal(proposal));
+  replica.apply({ index: replica.appliedIndex + 1, term: 0, data });
+}

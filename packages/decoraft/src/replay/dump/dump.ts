@@ -1,0 +1,383 @@
+/**
+ * # Dumps
+ *
+ * Turns a backup into tables that other programs can read. It runs on the operator's computer, with the user's
+ * classes, so each entity appears as its queries would see it: migrated, and with the initial values of new fields.
+ *
+ * - `cluster-copy.ts` opens one consistent moment of all groups.
+ * - This file visits its machines, timers and messages.
+ * - `tables.ts` collects their lines, `layout.ts` spreads a value over columns, and `values.ts` converts it to JSON.
+ * - `rehearsal.ts` is the dry run of an import, on such a copy.
+ *
+ * The command line owns the files, and SQL.
+ */
+import { afterEventLoopTurn, getErrorMessageWithoutCode, rethrowFault } from '../../base/index.js';
+import {
+  type Call,
+  DEFAULT_GROUP,
+  findRowsSchema,
+  isChildGroup,
+  isWorkflow,
+  type MachineId,
+  parseSchema,
+  parseStateTypes,
+} from '../../protocol/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import { describeState, listLetters } from '../../state-machine/features/erasure/index.js';
+import {
+  decodeMachineState,
+  decodeState,
+  encodeMachineState,
+  findImportObstacle,
+  getFields,
+  type Message,
+  type RegisteredMachine,
+  type Replica,
+} from '../../state-machine/index.js';
+import type { NodeMachines } from '../machines.js';
+import { findTable } from '../relations.js';
+import { ClusterCopy, type CopyOptions } from './cluster-copy.js';
+import { Layout } from './layout.js';
+import {
+  type DumpTable,
+  DumpTables,
+  type RowAddress,
+  type TableDescription,
+  type TableRequest,
+} from './tables.js';
+import { DeclaredType, JsonWriter, UNDECLARED } from './values.js';
+
+const ROWS_PER_PAGE = 1_000;
+/** The lines are written when they reach this length, or after this many steps. */
+const MAX_UNWRITTEN_LENGTH = 2 ** 20;
+const MAX_UNWRITTEN_STEPS = 1_000;
+const MAX_WARNINGS = 20;
+
+const toLayout = (type: string): Layout => new Layout(new DeclaredType([parseSchema(type)]));
+const CALL = 'machine: string; key?: string; command: string; args: unknown[]';
+const TIMERS = toLayout(`{ ${CALL}; due: Date }`);
+const MESSAGES = toLayout(`{ ${CALL}; state: string; sender: string; sent: Date; error?: string }`);
+const RUNS = toLayout(
+  '{ state?: string; started?: Date; ended?: Date; args?: unknown[]; status?: unknown; steps?: unknown[]; signals?: unknown[]; fields: unknown }',
+);
+
+export interface DumpOptions extends CopyOptions {
+  readonly revealsSecrets: boolean;
+  readonly selects: (table: Pick<TableDescription, 'machine' | 'name'>) => boolean;
+  /** Appends lines to a table. The next call waits for it. */
+  readonly write: (table: string, lines: string) => Promise<void>;
+}
+
+export interface DumpResult {
+  /** The moment of the data, in milliseconds since 1970. */
+  readonly timeMs: number;
+  readonly tables: readonly TableDescription[];
+  /** The names of the tables that were not selected. */
+  readonly omitted: readonly string[];
+  readonly hasMaskedSecrets: boolean;
+  readonly warnings: readonly string[];
+}
+
+/** A machine in one part, with its selected tables. */
+interface Visited {
+  readonly replica: Replica;
+  readonly group: string;
+  readonly machine: RegisteredMachine;
+  readonly fields: DumpTable | undefined;
+  /** By the name of the field. */
+  readonly rows: ReadonlyMap<string, DumpTable | undefined>;
+}
+
+/** Yields whenever the lines may be written. */
+type Steps = Generator<void, void>;
+
+/** Throws like `restoreBackup`, and the errors of `write`. */
+export async function dump(node: NodeMachines, options: DumpOptions): Promise<DumpResult> {
+  return new Dumper(await ClusterCopy.open(node, options), options).run();
+}
+
+class Dumper {
+  readonly #copy: ClusterCopy;
+  readonly #options: DumpOptions;
+  readonly #tables = new DumpTables();
+  readonly #selected = new Set<DumpTable>();
+  readonly #timers: DumpTable | undefined;
+  readonly #messages: DumpTable | undefined;
+  readonly #warnings: string[] = [];
+  /** The operations of the machines in the current group. */
+  readonly #classes = new Map<MachineId, Pick<RegisteredMachine, 'name' | 'operations'>>();
+  /** The instances of the current machine that are done. */
+  #visitedCount = 0;
+
+  constructor(copy: ClusterCopy, options: DumpOptions) {
+    const own = {
+      className: '',
+      types: '',
+      hasKeys: false,
+      importObstacle: 'only a restore brings pending work back',
+    };
+    this.#copy = copy;
+    this.#options = options;
+    this.#timers = this.#open({ ...own, machine: '_timers', layout: TIMERS });
+    this.#messages = this.#open({ ...own, machine: '_messages', layout: MESSAGES });
+  }
+
+  async run(): Promise<DumpResult> {
+    for (const group of this.#copy.groups) {
+      for await (const replay of this.#copy.openParts(group)) {
+        try {
+          await this.#visitPart(replay.replica, group);
+        } finally {
+          await replay.close();
+        }
+      }
+      const inFlight = this.#copy.listMessagesInFlight(group);
+      if (!inFlight)
+        this.#warn(`_messages lacks those between the parts of ${group}, which may have erased data.`);
+      for (const message of inFlight ?? []) this.#addMessage(group, message);
+      await this.#flush();
+    }
+    const selected = [...this.#selected];
+    for (const { name, source } of selected.filter(({ hasCopiedObjects }) => hasCopiedObjects))
+      if (!source.importObstacle)
+        this.#warn(
+          `${name} has objects that are stored in several places. An import creates a copy for each place.`,
+        );
+    return {
+      timeMs: this.#copy.timeMs,
+      tables: selected.map(({ description }) => description),
+      omitted: this.#tables.all.filter((table) => !this.#selected.has(table)).map(({ name }) => name),
+      hasMaskedSecrets: selected.some(({ hasMaskedSecrets }) => hasMaskedSecrets),
+      warnings: this.#warnings,
+    };
+  }
+
+  async #visitPart(replica: Replica, group: string): Promise<void> {
+    const { machines, messages, timers } = replica;
+    if (group === DEFAULT_GROUP) this.#warnOfMissingGroups(replica);
+    for (const { id, name } of machines.registered()) {
+      const machine = machines.find(id)!.active;
+      this.#classes.set(id, machine);
+      if (!name.startsWith('decoraft.')) await this.#visitMachine(this.#openMachine(replica, group, machine));
+    }
+    for (const { machine, waiting } of timers.all())
+      for (const timer of waiting) this.#addTimer({ group }, { ...timer, machine });
+    for (const { id, message } of listLetters(replica))
+      this.#addMessage(group, message, messages.state.deadLetters.get(id)?.error?.message);
+  }
+
+  #warnOfMissingGroups(replica: Replica): void {
+    const placement = findTable({ replica });
+    const present = new Set(this.#copy.groups);
+    for (const { name } of placement?.view().groups ?? [])
+      if (!isChildGroup(name) && placement?.isFounded(name) && !present.has(name))
+        this.#warn(`The backup lacks the group ${name}.`);
+  }
+
+  #openMachine(replica: Replica, group: string, machine: RegisteredMachine): Visited {
+    const { entityOptions, instance, name, table } = machine;
+    const schemas = table.state && parseStateTypes(table.state);
+    const request = {
+      machine: name,
+      className: table.machine,
+      hasKeys: entityOptions !== undefined,
+      types: JSON.stringify(table.state ?? null),
+      importObstacle: findImportObstacle(machine),
+    };
+    const maps = listGrowingMaps(machine);
+    const ofFields = schemas && !instance.snapshot ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);
+    const fields = this.#open({ ...request, layout: isWorkflow(table) ? RUNS : ofFields });
+    const rows = [...machine.tables, ...maps].map((field) => {
+      const layout = (schemas && Layout.ofRows(schemas, field)) ?? new Layout(UNDECLARED, UNDECLARED);
+      return [field, this.#open({ ...request, field, layout })] as const;
+    });
+    return { replica, group, machine, fields, rows: new Map(rows) };
+  }
+
+  #open(request: TableRequest): DumpTable | undefined {
+    const table = this.#tables.open(request);
+    if (!this.#options.selects(table.description)) return undefined;
+    this.#selected.add(table);
+    return table;
+  }
+
+  async #visitMachine(visited: Visited): Promise<void> {
+    const { fields, machine, replica, rows } = visited;
+    const tables = [fields, ...rows.values(), this.#timers].filter((table) => table !== undefined);
+    const total = replica.machines.getInstances(machine.id).keys?.count ?? 1;
+    const steps = this.#visitInstances(visited);
+    const advance = (): boolean => {
+      for (let count = 0; count < MAX_UNWRITTEN_STEPS; count++) {
+        if (steps.next().done) return false;
+        if (tables.some(({ unwrittenLength }) => unwrittenLength > MAX_UNWRITTEN_LENGTH)) break;
+      }
+      return true;
+    };
+    this.#visitedCount = 0;
+    for (let hasMore = tables.length > 0; hasMore;) {
+      // Migrations and hooks are the user's code, and need a time limit.
+      hasMore = replica.calls.runLocal(
+        { machine, method: `the dump of ${machine.name}`, isLarge: true },
+        advance,
+      );
+      replica.rows.cache.trim();
+      await this.#flush();
+      this.#options.onProgress({ step: 'dumping', group: machine.name, done: this.#visitedCount, total });
+    }
+  }
+
+  *#visitInstances(visited: Visited): Steps {
+    const { group, machine, replica } = visited;
+    const store = replica.entities.stores.get(machine.id);
+    if (!store) {
+      yield* this.#visitInstance(visited, { group }, machine);
+      return;
+    }
+    for (let keys = store.listKeys('', ''); keys.length > 0; keys = store.listKeys('', keys.at(-1)!)) {
+      for (const key of keys) {
+        const entity = store.peek(key);
+        const address = { group, key, owner: entity.header.owner };
+        // The timers of a run are internal, and its steps describe them.
+        if (!isWorkflow(machine.table))
+          for (const timer of entity.header.timers)
+            this.#addTimer(address, { ...timer, machine: machine.id });
+        const awake = this.#tryWake(() => store.wakeLocally(entity));
+        if (awake) yield* this.#visitInstance(visited, address, awake);
+        else {
+          visited.fields?.add(
+            address,
+            { $unreadable: readState(machine, entity.state!) },
+            this.#createWriter(),
+          );
+          yield* this.#visitTables(visited, { ...machine, key });
+        }
+        this.#visitedCount += 1;
+        yield;
+      }
+    }
+  }
+
+  /** One damaged entity must not keep its operator from all other data. */
+  #tryWake(wake: () => RegisteredMachine): RegisteredMachine | undefined {
+    try {
+      return wake();
+    } catch (thrown) {
+      rethrowFault(thrown);
+      this.#warn(
+        `A row has only its stored fields, in the column _value: ${getErrorMessageWithoutCode(thrown)}.`,
+      );
+      return undefined;
+    }
+  }
+
+  *#visitInstance(visited: Visited, address: RowAddress, awake: RegisteredMachine): Steps {
+    const { fields, replica, rows } = visited;
+    const writer = this.#createWriter();
+    fields?.add(address, readFields(replica, awake, rows), writer);
+    for (const [field, table] of rows) {
+      if (!table || awake.tables.includes(field)) continue;
+      for (const [row, value] of Reflect.get(awake.instance, field) as Map<unknown, unknown>) {
+        table.add({ ...address, row }, value, writer);
+        yield;
+      }
+    }
+    yield* this.#visitTables(visited, awake);
+  }
+
+  *#visitTables({ group, replica, rows }: Visited, instance: RegisteredMachine): Steps {
+    for (const field of instance.tables) {
+      const table = rows.get(field);
+      if (!table) continue;
+      const stored = replica.tables.open(instance)!.get(field);
+      let after: string | undefined;
+      do {
+        const { items, next } = stored.page({ after, limit: ROWS_PER_PAGE });
+        for (const { key: row, value } of items)
+          table.add({ group, key: instance.key, row }, value, this.#createWriter());
+        after = next;
+        yield;
+      } while (after !== undefined);
+    }
+  }
+
+  #addTimer({ group, key }: RowAddress, timer: Call & { readonly dueMs: number }): void {
+    this.#timers?.add(
+      { group },
+      { ...this.#describeCall(timer, key), due: new Date(timer.dueMs) },
+      this.#createWriter(),
+    );
+  }
+
+  /** @param error Set for a dead letter. */
+  #addMessage(group: string, message: Message, error?: string): void {
+    const { key, sender, timeMs } = message;
+    const state = error === undefined ? 'pending' : 'failed';
+    const row = { ...this.#describeCall(message, key), state, sender, sent: new Date(timeMs), error };
+    this.#messages?.add({ group }, row, this.#createWriter());
+  }
+
+  #describeCall({ args, machine, operation }: Call, key: string | undefined) {
+    const receiver = this.#classes.get(machine);
+    return {
+      machine: receiver?.name ?? `#${machine}`,
+      key,
+      command: receiver?.operations.get(operation)?.name ?? `#${operation}`,
+      args: (decodeValue(args) as unknown[]).slice(key === undefined ? 0 : 1),
+    };
+  }
+
+  #createWriter(): JsonWriter {
+    return new JsonWriter(this.#options.revealsSecrets);
+  }
+
+  #warn(warning: string): void {
+    if (this.#warnings.length < MAX_WARNINGS) this.#warnings.push(warning);
+    else this.#warnings[MAX_WARNINGS] = 'There are further warnings.';
+  }
+
+  async #flush(): Promise<void> {
+    for (const table of this.#selected)
+      if (table.unwrittenLength > 0) await this.#options.write(table.name, table.takeLines());
+    // Lets Ctrl+C through, even if there was nothing to write.
+    await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
+    this.#options.signal.throwIfAborted();
+  }
+}
+
+/**
+ * Returns the Maps in which a single machine collects its data. Each becomes a table. A Map with initial entries or
+ * with objects as keys does not, because an import of rows could not restore it exactly.
+ */
+function listGrowingMaps({ entityOptions, initial, instance, table }: RegisteredMachine): readonly string[] {
+  if (entityOptions || instance.snapshot || !table.state) return [];
+  const schemas = parseStateTypes(table.state);
+  return Object.entries(decodeState(initial) as object).flatMap(([field, value]) => {
+    const key = value instanceof Map && value.size === 0 && findRowsSchema(schemas, field)?.key;
+    const kinds = key ? [...new DeclaredType([key], schemas.types).kinds] : [];
+    return key && kinds.every((kind) => ['string', 'number', 'bigint'].includes(kind)) ? field : [];
+  });
+}
+
+function readFields(
+  replica: Replica,
+  awake: RegisteredMachine,
+  omitted: ReadonlyMap<string, unknown>,
+): unknown {
+  if (isWorkflow(awake.table)) return describeRun(replica, readState(awake, encodeMachineState(awake)));
+  if (awake.instance.snapshot) return readState(awake, encodeMachineState(awake));
+  return Object.fromEntries(Object.entries(getFields(awake)).filter(([field]) => !omitted.has(field)));
+}
+
+function readState(machine: RegisteredMachine, encoded: Uint8Array): unknown {
+  if (!machine.instance.snapshot) return decodeState(encoded);
+  const decoded = decodeMachineState(machine, encoded);
+  return decoded.kind === 'stream' ? decoded.chunks : decoded.state;
+}
+
+function describeRun(replica: Replica, state: unknown): object {
+  const { fields, run } = describeState(replica, state);
+  const status = run?.status;
+  const started = status && new Date(status.startedMs);
+  const ended = status && 'endedMs' in status ? new Date(status.endedMs) : undefined;
+  return { state: status?.state, started, ended, ...run, fields };
+}

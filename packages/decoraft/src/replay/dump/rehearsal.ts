@@ -1,0 +1,91 @@
+import { afterEventLoopTurn, DecoraftError, Secret } from '../../base/index.js';
+import {
+  BEGIN_IMPORT,
+  IMPORT_DATA,
+  IMPORT_MACHINE,
+  type ImportStatus,
+  type ImportTarget,
+  machineId,
+  type Operation,
+  type OperationId,
+} from '../../protocol/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
+import type { Replica } from '../../state-machine/index.js';
+import type { Replay } from '../replay.js';
+import { applyLocally, type ClusterCopy } from './cluster-copy.js';
+
+/** The arguments of `IMPORT_DATA`, for one group. */
+export interface ImportRequest {
+  readonly group: string;
+  readonly machine: string;
+  readonly key: string;
+  readonly data: string;
+  readonly overwrites: boolean;
+}
+
+/** Receives an import. The requests for one key take effect in the order of their calls. */
+export interface ImportDestination {
+  /** Must precede the first request for that machine and group. */
+  begin(group: string, machine: string): Promise<ImportTarget>;
+  store(request: ImportRequest): Promise<readonly ImportStatus[]>;
+  /** Must be awaited after about a thousand requests. */
+  drain?(): Promise<void>;
+}
+
+/** Imports into a copy of the cluster, with the code that the cluster would run. So it finds the same errors. */
+export class ImportRehearsal implements ImportDestination {
+  readonly #copy: ClusterCopy;
+  /** The parts of each group that the import has reached, the root first. */
+  readonly #parts = new Map<string, Replay[]>();
+
+  constructor(copy: ClusterCopy) {
+    this.#copy = copy;
+  }
+
+  async begin(group: string, name: string): Promise<ImportTarget> {
+    const parts = this.#parts.get(group) ?? [];
+    this.#parts.set(group, parts);
+    if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
+    if (parts.length === 0)
+      throw new DecoraftError('Unimplemented', `the cluster has no group ${group}; create it first`);
+    for (const { replica } of parts) {
+      // As in the cluster, this may be the first use of the machine.
+      const all = replica.upgrades.createFirstProposal();
+      const machines = all.machines.filter(
+        (one) => one.name === name && !replica.machines.activations.of(one.machine),
+      );
+      applyLocally(replica, { ...all, machines, onlyFirst: false });
+    }
+    return run(parts[0]!.replica, BEGIN_IMPORT, [name]) as ImportTarget;
+  }
+
+  async store({ data, group, key, machine, overwrites }: ImportRequest): Promise<readonly ImportStatus[]> {
+    const holder = this.#parts
+      .get(group)!
+      .find(
+        ({ replica: { machines, split } }) =>
+          key === '' || split.holds(machines.translateId(machineId(machine)), key),
+      );
+    return run(holder!.replica, IMPORT_DATA, [machine, key, new Secret(data), overwrites]) as ImportStatus[];
+  }
+
+  async drain(): Promise<void> {
+    for (const { replica } of [...this.#parts.values()].flat()) {
+      // The end of an entry passes the changed rows to the disk.
+      applyLocally(replica, { kind: 'advance-time' });
+      await replica.rows.drain();
+    }
+    await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
+  }
+
+  async close(): Promise<void> {
+    for (const part of [...this.#parts.values()].flat()) await part.close();
+  }
+}
+
+function run({ commands }: Replica, { id }: Operation, args: readonly unknown[]): unknown {
+  const call = { machine: IMPORT_MACHINE, operation: id as OperationId, args: encodeValue(args) };
+  const outcome = commands.run(call, undefined, undefined);
+  if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
+  return decodeValue(outcome.value);
+}

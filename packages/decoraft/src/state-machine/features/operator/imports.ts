@@ -1,0 +1,266 @@
+/**
+ * # Imports
+ *
+ * Stores the fields or rows that an administrator sends: see `protocol/imports.ts`. Like an edit, an import runs as a
+ * method that assigns the values. So unique indexes, live queries and splits need no code here.
+ *
+ * Data that is already stored counts as imported. An interrupted import therefore keeps no progress anywhere: the
+ * operator runs it again.
+ */
+import {
+  ADMIN_ROLE,
+  areEqualBytes,
+  bytesToKey,
+  type CheckAccess,
+  createRefusal,
+  DecoraftError,
+  keyToBytes,
+  type Principal,
+  readSecret,
+  rethrowFault,
+  type Secret,
+} from '../../../base/index.js';
+import {
+  BEGIN_IMPORT,
+  type Call,
+  checkStoredValue,
+  findRowsSchema,
+  findTableSchema,
+  IMPORT_DATA,
+  IMPORT_MACHINE,
+  IMPORT_NAME,
+  type ImportedData,
+  type ImportStatus,
+  type ImportTarget,
+  isWorkflow,
+  machineId,
+  type Outcome,
+  parseStateTypes,
+  type SessionId,
+  type StateTypes,
+} from '../../../protocol/index.js';
+import { getRunning } from '../../api/machine.js';
+import { toErrorOutcome } from '../../replica/common/entry-result.js';
+import type { CommandPosition } from '../../replica/common/position.js';
+import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
+import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
+import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import { decodeState } from '../../state/decoder.js';
+import { encodeState } from '../../state/encoder.js';
+import { copyGraph } from '../../state/object-graph.js';
+import { rebuildDerivedFields } from './operator-calls.js';
+
+const TABLE: CallTable = {
+  name: IMPORT_NAME,
+  operations: new Map([BEGIN_IMPORT, IMPORT_DATA].map((operation) => [operation.id, operation])),
+  types: {},
+};
+
+/** `begin` has only the first. */
+type Arguments = readonly [machine: string, key: string, data: Secret, overwrites: boolean];
+type Fields = ImportedData & { readonly kind: 'fields' };
+type Rows = ImportedData & { readonly kind: 'rows' };
+
+export class Imports implements Feature {
+  readonly calls: SystemCalls = {
+    machine: IMPORT_MACHINE,
+    run: (call, session, principal) => this.#run(call, session, principal),
+    check: (call, context) => {
+      this.#check(call, context);
+      return call;
+    },
+    findFirstUse: (call, checkAccess) => this.#findFirstUse(call, checkAccess),
+  };
+  readonly #core: ReplicaCore;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+  }
+
+  /** Returns the table that describes a call, if it belongs to an import. */
+  findTable({ machine }: Call): CallTable | undefined {
+    return machine === IMPORT_MACHINE ? TABLE : undefined;
+  }
+
+  #check(call: Call, { checkAccess, isApplied, kind }: CheckContext): void {
+    getOperation(kind, TABLE, call);
+    const name = this.#authorize(call, checkAccess);
+    if (!this.#core.semantics.commands.takesImports)
+      throw createRefusal(
+        'SchemaMismatch',
+        'an import needs version 7 of the semantics; finish the upgrade of all nodes',
+      );
+    // A repeated command must receive its first reply, whatever the group has activated since.
+    if (!isApplied) this.#findMachine(name);
+  }
+
+  /** Returns the name of the machine. */
+  #authorize(call: Call, checkAccess: CheckAccess | undefined): string {
+    const { name: method } = getOperation('cmd', TABLE, call);
+    checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: IMPORT_NAME, method }, () =>
+      this.#readArguments(call),
+    );
+    return this.#readArguments(call)[0];
+  }
+
+  /** An import is often the first use of a new machine. */
+  #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
+    const { machines } = this.#core;
+    const name = this.#authorize(call, checkAccess);
+    const machine = machines.translateId(machineId(name));
+    const isNew = machines.find(machine) && !machines.activations.ofName(machineId(name));
+    return isNew ? { machine, name: `the import into ${name}` } : undefined;
+  }
+
+  #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, commands, options } = this.#core;
+    // Without a session, so that the end of the import calls no `sessionEnded()`.
+    const position = commands.nextPosition(undefined, principal);
+    let outcome: Outcome;
+    try {
+      const value =
+        call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position);
+      outcome = { kind: 'value', value };
+    } catch (thrown) {
+      outcome = toErrorOutcome(codec, thrown);
+    }
+    options.onCommand?.(call, { ...position, session }, outcome);
+    return outcome;
+  }
+
+  #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
+    const { codec, effects } = this.#core;
+    const [name] = this.#readArguments(call);
+    const { keys, state } = this.#findMachine(name);
+    const action = `begun an import into ${name}`;
+    effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
+    return codec.encode({ hasKeys: keys !== undefined, state } satisfies ImportTarget);
+  }
+
+  #store(call: Call, position: CommandPosition): Uint8Array {
+    const { codec, commands, options } = this.#core;
+    const [name, givenKey, encoded, overwrites] = this.#readArguments(call);
+    const { keys, machine, state } = this.#findMachine(name);
+    const key = keys && givenKey;
+    const exists = keys?.exists(key);
+    const run = (self: RegisteredMachine): Uint8Array => {
+      // The method may run again, and then needs its own objects.
+      const data = decodeState(keyToBytes(readSecret(encoded))) as ImportedData;
+      checkImportedData(state, data);
+      const statuses =
+        data.kind === 'rows'
+          ? this.#storeRows(self, data, overwrites)
+          : [this.#storeFields(self, data, { exists, overwrites })];
+      rebuildDerivedFields(self);
+      return codec.encode(statuses);
+    };
+    const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
+    const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
+    if (overwrites && exists !== false)
+      options.onIntervention?.({ machine: machine.id, key }, 'overwritten it by an import');
+    return result;
+  }
+
+  /** `exists` is `undefined` for a single machine, which counts as new while the fields have their initial values. */
+  #storeFields(
+    { initial, instance }: RegisteredMachine,
+    { fields, owner }: Fields,
+    { exists, overwrites }: { readonly exists: boolean | undefined; readonly overwrites: boolean },
+  ): ImportStatus {
+    const hasValuesOf = (other: unknown): boolean =>
+      Object.keys(fields).every((field) =>
+        this.#areEqual(Reflect.get(instance, field), Object(other)[field]),
+      );
+    if (exists !== false && hasValuesOf(fields)) return 'unchanged';
+    const hasData = exists ?? !hasValuesOf(decodeState(initial));
+    if (hasData && !overwrites) return 'kept';
+    Object.assign(instance, fields);
+    if (typeof owner === 'string') getRunning(instance, 'declareOwner').declareOwner(owner);
+    return hasData ? 'replaced' : 'created';
+  }
+
+  #storeRows({ instance }: RegisteredMachine, { field, rows }: Rows, overwrites: boolean): ImportStatus[] {
+    const table = Reflect.get(instance, field) as Pick<Map<unknown, unknown>, 'get' | 'has' | 'set'>;
+    return rows.map(([key, value]) => {
+      const exists = table.has(key);
+      if (exists && this.#areEqual(table.get(key), value)) return 'unchanged';
+      if (exists && !overwrites) return 'kept';
+      table.set(key, value);
+      return exists ? 'replaced' : 'created';
+    });
+  }
+
+  /** Ignores which objects are frozen or shared, unless a value is too deep or too large to be sent. */
+  #areEqual(stored: unknown, given: unknown): boolean {
+    const { codec } = this.#core;
+    // The encoders cannot read the proxies of the undo log.
+    const copy = copyGraph(stored);
+    try {
+      return areEqualBytes(codec.encode(copy), codec.encode(given));
+    } catch (thrown) {
+      rethrowFault(thrown);
+      return areEqualBytes(encodeState(copy, 'the stored value'), encodeState(given, 'the imported value'));
+    }
+  }
+
+  /** These calls are logged with the name, so only the names that the group has activated may count. */
+  #findMachine(name: string) {
+    const { machines } = this.#core;
+    const table = machines.activations.ofName(machineId(name));
+    if (!table) {
+      const names = machines.activations.listed.map((each) => each.name).join(', ');
+      throw new DecoraftError('NotFound', `the group runs no machine ${name}; it has ${names}`);
+    }
+    const { active: machine } = machines.find(table.activated.machine)!;
+    const obstacle = findImportObstacle(machine);
+    if (obstacle)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${name} takes no import, because ${obstacle}; call its commands`,
+      );
+    return { machine, state: table.state!, keys: machines.getInstances(machine.id).keys };
+  }
+
+  #readArguments(call: Call): Arguments {
+    return decodeCall('cmd', TABLE, call, { codec: this.#core.codec }) as unknown as Arguments;
+  }
+}
+
+/** Returns the reason why a machine takes no import. */
+export function findImportObstacle({
+  instance,
+  isTransactional,
+  name,
+  table,
+}: RegisteredMachine): string | undefined {
+  if (name.startsWith('decoraft.') || !isTransactional || isWorkflow(table))
+    return 'Decoraft manages its state';
+  return instance.snapshot || !table.state ? 'its class stores no typed fields' : undefined;
+}
+
+/** Returns the text of the argument `data`. */
+export const encodeImportedData = (data: ImportedData): string => bytesToKey(encodeState(data, 'the row'));
+
+/** @throws DecoraftError `InvalidArgument` with the field and the expected type. */
+export function checkImportedData(state: StateTypes, data: ImportedData): void {
+  const schemas = parseStateTypes(state);
+  const { fields, types } = schemas;
+  if (data.kind === 'rows') {
+    const schema = findRowsSchema(schemas, data.field) ?? refuseName('table', data.field);
+    for (const [key, value] of data.rows) {
+      checkStoredValue(schema.key, types, key, 'the key of the row');
+      checkStoredValue(schema.value, types, value, 'the row');
+    }
+    return;
+  }
+  for (const [field, value] of Object.entries(data.fields)) {
+    const schema = fields.get(field);
+    if (!schema || findTableSchema(schema)) refuseName('field', field);
+    checkStoredValue(schema, types, value, field);
+  }
+}
+
+function refuseName(what: string, name: string): never {
+  throw new DecoraftError('InvalidArgument', `the class has no ${what} ${name}; rename or remove it`);
+}
