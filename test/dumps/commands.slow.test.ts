@@ -26,10 +26,12 @@ const GOODS = fc.record(
     big: fc.bigInt(),
     when: fc.option(fc.date(), { nil: undefined }),
     bytes: fc.uint8Array(),
-    prices: fc.map(fc.string(), fc.set(fc.bigInt())),
+    prices: fc.map(fc.string(), fc.set(fc.bigInt(), { maxLength: 3 }), { maxKeys: 3 }),
     either: fc.oneof(fc.string(), fc.date(), fc.constantFrom(null, undefined)),
     anything: fc.anything({
       key: fc.constantFrom('a', '$date', '$object'),
+      maxDepth: 2,
+      maxKeys: 3,
       withBigInt: true,
       withDate: true,
       withMap: true,
@@ -103,6 +105,12 @@ it('brings random values of every type into an empty cluster', async () => {
     ),
   ).toBe(`n\n${sum}\n`);
 
+  const { prices } = JSON.parse(workspace.read('one/shelves_goods.jsonl').split('\n')[0]!) as {
+    prices: unknown;
+  };
+  const printed = await decoraft('sql --dump all.duckdb --json', 'select prices from shelves_goods limit 1');
+  expect(JSON.parse(printed)).toEqual({ prices });
+
   workspace.write('one/shelves.jsonl', workspace.read('one/shelves.jsonl').replace(/[^\n]*\n$/, ''));
   expect(await decoraft('import one')).toMatch(
     /^1: .*Nothing was imported.*has 99 rows, but was written with 100/s,
@@ -116,6 +124,9 @@ it('imports CSV, names bad rows, and overwrites only on request', async () => {
     return decoraft('import shelves.csv --key id', ...flags);
   };
   expect(await load('2,Bob,yesterday')).toMatch(/^1: shelves.csv:3: opened.*Nothing was imported/s);
+  expect(await load('1,Bob,2026-01-01', '--overwrite')).toMatch(
+    /^1: shelves.csv:3: has the same key as line 2/,
+  );
   expect(await load('2,"Bo')).toMatch(/^1: .*shelves.csv:\d: Quote Not Closed/s);
   expect(await load('2,Ada,2026-01-01', '--dry-run')).toMatch(/^1: .*shelves.csv:3: .*byName/s);
   expect(await load('2,Ada,2026-01-01')).toMatch(/^1: shelves: 1 created.*shelves.csv:3: .*byName/s);

@@ -98,7 +98,7 @@ export class Database {
     const columns = result
       .deduplicatedColumnNames()
       .map((name, at) => ({ name, isJson: result.columnType(at).alias === 'JSON' }));
-    return { columns, batches: result.yieldConvertedRows(this.#toJson) };
+    return { columns, batches: parseJsonCells(result.yieldConvertedRows(this.#toJson), columns) };
   }
 
   async #loadTable(path: string, table: TableDescription): Promise<void> {
@@ -156,14 +156,23 @@ export class Database {
       DuckDBTimestampValue,
       JsonDuckDBValueConverter,
     } = this.#library;
-    if (typeof value === 'string' && type.alias === 'JSON') return JSON.parse(value);
     if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
-    if (value instanceof DuckDBDecimalValue && value.width <= 15) return value.toDouble();
+    if (value instanceof DuckDBDecimalValue && Math.abs(Number(value.value)) < 1e15) return value.toDouble();
     if (value instanceof DuckDBBlobValue) return Buffer.from(value.bytes).toString('base64');
     if (value instanceof DuckDBTimestampTZValue || value instanceof DuckDBTimestampValue)
       return new Date(Number(value.micros / 1_000n)).toJSON();
     return JsonDuckDBValueConverter(value, type, convert as DuckDb.DuckDBValueConverter<DuckDb.Json>);
   };
+}
+
+/** The library returns JSON as text. */
+async function* parseJsonCells(
+  batches: QueryResult['batches'],
+  columns: readonly ResultColumn[],
+): QueryResult['batches'] {
+  const parse = (cell: unknown, at: number): unknown =>
+    columns[at]!.isJson && typeof cell === 'string' ? JSON.parse(cell) : cell;
+  for await (const rows of batches) yield rows.map((row) => row.map(parse));
 }
 
 const quote = (name: string): string => `"${name.replaceAll('"', '""')}"`;

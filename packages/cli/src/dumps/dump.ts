@@ -66,9 +66,9 @@ async function runDump(invocation: Invocation<DumpFlags>, names: readonly string
     await nodeDisk.fsyncDirectory(dirname(target));
     for (const line of describeDump(manifest, options.to)) terminal.print(line);
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'ENOSPC') throw cause;
+    if (!/no (?:disk )?space/i.test(String(cause))) throw cause;
     throw new Error(
-      `the disk is full, so ${options.to} was not written; free some space, or choose another --to`,
+      `a disk is full, so ${options.to} was not written; free some space, or choose another --to or TMPDIR`,
       { cause },
     );
   } finally {

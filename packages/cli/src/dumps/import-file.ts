@@ -1,6 +1,5 @@
 /** Reads a file of JSON Lines or CSV, and turns each of its rows into checked data for one instance. */
 import { CsvError, parse } from 'csv-parse';
-import { getErrorMessage } from 'decoraft/internal/base';
 import {
   checkEntityKey,
   type ImportedData,
@@ -85,8 +84,11 @@ async function* readCsv(path: string, onRead: (bytes: number) => void): AsyncGen
   try {
     for await (const { info, record } of rows) yield { line: info.lines, readCells: () => record };
   } catch (cause) {
+    // The rest of the message quotes the cell, which may be a secret.
     throw cause instanceof CsvError
-      ? new Error(`${path}:${parser.info.lines}: ${getErrorMessage(cause)}`, { cause })
+      ? new Error(
+          `${path}:${parser.info.lines}: ${cause.message.split(':')[0]}; correct its quotes and commas`,
+        )
       : cause;
   }
 }
@@ -130,7 +132,7 @@ export class RowReader {
   #readKey(cell: unknown): string {
     if (cell === undefined)
       throw new Error(`${this.#keyColumn}: is missing; name the column with the key of the entity in --key`);
-    const key = Number.isSafeInteger(cell) ? String(cell) : cell;
+    const key = typeof cell === 'number' && Number.isSafeInteger(cell) ? String(cell) : cell;
     checkEntityKey(this.#keyColumn, key);
     return key;
   }
@@ -165,7 +167,9 @@ export class RowReader {
     // Spreadsheets write an empty text without quotes.
     if (typeof cell !== 'string') return type === 'string' && declared?.kinds.size === 1 ? '' : null;
     if (type === 'boolean' && /^(?:t|true|1|f|false|0)$/i.test(cell)) return /^[t1]/i.test(cell);
-    return type === 'number' || type === 'json' ? tryParseJson(cell) : cell;
+    // Such an integer stays a text, which a field for numbers refuses.
+    const wouldBeRounded = /^-?\d{16,}$/.test(cell) && String(Number(cell)) !== cell;
+    return (type === 'number' || type === 'json') && !wouldBeRounded ? tryParseJson(cell) : cell;
   }
 }
 

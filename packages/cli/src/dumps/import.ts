@@ -43,7 +43,7 @@ export const importCommand: CliCommand<ImportFlags> = {
       .argument('<paths...>', 'The folder of a dump, or files: NAME.csv, or JSON Lines.')
       .option(
         '--into <machine[.table]>',
-        'Where the rows of a file go. Default: the name of the file.',
+        'The receiver of the rows. Default: the name of the file.',
         parseText,
       )
       .option('--key <column>', 'The column with the key of the entity. Default: _key.', parseText)

@@ -1,6 +1,6 @@
 /** Reads each file twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
-import { DEFAULT_GROUP, type ImportedData, type ImportStatus } from 'decoraft/internal/protocol';
+import { DEFAULT_GROUP, type ImportedData, type ImportStatus, toJson } from 'decoraft/internal/protocol';
 import { COLUMN, encodeImportedData, type ImportDestination } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
 import { basename, relative } from 'node:path';
@@ -8,6 +8,8 @@ import type { Invocation } from '../history/history-command.js';
 import { type ImportFile, type KeyColumns, readRows, RowReader } from './import-file.js';
 
 const MAX_PROBLEMS = 20;
+/** Bounds the memory. A later key that occurs twice counts as existing data when it is stored. */
+const MAX_COMPARED_KEYS = 1_000_000;
 /** The rows that are sent together. Two such windows are in flight. */
 const WINDOW_ROWS = 500;
 const WINDOW_BYTES = 2 ** 20;
@@ -43,7 +45,17 @@ export class Importer {
   }
 
   async check(file: ImportFile): Promise<void> {
-    for await (const _ of this.#readWindows(file, 'checking')) void _;
+    const firstLines = new Map<string, number>();
+    for await (const window of this.#readWindows(file, 'checking')) {
+      // A dump has each key once.
+      for (const { data, group, key, line } of file.table ? [] : window) {
+        const id = toJson([group, key, data.kind === 'rows' && data.rows[0]![0]]);
+        const first = firstLines.get(id);
+        if (first !== undefined)
+          this.#addProblem(file, line, `has the same key as line ${first}; remove one, or check --key`);
+        else if (firstLines.size < MAX_COMPARED_KEYS) firstLines.set(id, line);
+      }
+    }
   }
 
   async store(file: ImportFile): Promise<Counts> {

@@ -70,6 +70,7 @@ async function runSql(invocation: Invocation<SqlFlags>, query: string): Promise<
         cause,
       });
     });
+    if (manifest.hasMaskedSecrets) terminal.printError('Secrets are masked; --reveal-secrets shows them.');
     for (const warning of manifest.warnings) terminal.printError(warning);
     terminal.printError(
       `The data is ${formatAge(Date.now() - manifest.timeMs)} old: of ${formatTime(manifest.timeMs)}.`,

@@ -46,7 +46,7 @@ export class ClusterCopy {
   readonly #cache = new CacheBudget(CACHE_BYTES);
   /** By the name of the part. Each parent precedes its children. */
   readonly #positions = new Map<string, Position>();
-  /** Of the parts that were opened. */
+  /** The queues and children of the parts that were opened. */
   readonly #splits = new Map<string, SplitState>();
   #repeater!: ErasureRepeater;
   #later: ClusterCopy | undefined;

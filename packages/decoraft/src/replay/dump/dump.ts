@@ -289,6 +289,7 @@ class Dumper {
       const table = rows.get(field);
       if (!table) continue;
       const stored = replica.tables.open(instance)!.get(field);
+      if (stored.size === 0) continue;
       let after: string | undefined;
       do {
         const { items, next } = stored.page({ after, limit: ROWS_PER_PAGE });

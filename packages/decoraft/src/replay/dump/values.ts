@@ -2,7 +2,7 @@
  * # Values in a dump
  *
  * A value is plain JSON wherever its declared type says how to read it back: a Date is a text, a Set is an array, and
- * a Map is an array of pairs. Where the type leaves a doubt, as `string | Date` and `unknown` do, the value has a
+ * a Map is an array of pairs. If the type leaves a doubt, as `string | Date` and `unknown` do, the value has a
  * *tag*: `{ "$date": "2026-03-01T00:00:00.000Z" }`. So SQL finds ordinary JSON, and an import loses nothing.
  */
 import {

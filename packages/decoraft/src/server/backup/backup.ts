@@ -115,7 +115,7 @@ export class BackupService implements Service {
   async *#stream({ caller, signal }: CallContext): AsyncGenerator<Uint8Array> {
     const { ports } = this.#group;
     const { log, node } = this.#getRunning();
-    ports.logger.log('info', 'an operator copies all data, for a backup or a dump', {
+    ports.logger.log('warn', 'an operator copies all data, for a backup or a dump', {
       principal: caller?.principal.id,
     });
     const preparing = takeCurrentSnapshot(node, log, signal);

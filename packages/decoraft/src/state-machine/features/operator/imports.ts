@@ -172,7 +172,8 @@ export class Imports implements Feature {
       Object.keys(fields).every((field) =>
         this.#areEqual(Reflect.get(instance, field), Object(other)[field]),
       );
-    if (exists !== false && hasValuesOf(fields)) return 'unchanged';
+    const replacesOwner = overwrites && owner !== undefined;
+    if (exists !== false && !replacesOwner && hasValuesOf(fields)) return 'unchanged';
     const hasData = exists ?? !hasValuesOf(decodeState(initial));
     if (hasData && !overwrites) return 'kept';
     Object.assign(instance, fields);
