@@ -1,6 +1,7 @@
 /** An application with partitions behaves after a split as before. */
+import { createDeferred } from 'decoraft/internal/base';
 import { toEditCall } from 'decoraft/internal/protocol';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../http/support.js';
 import { toCall, toUser } from '../nested/support.js';
 import { count, findKeys, SplitCluster } from '../split/support.js';
@@ -34,6 +35,17 @@ async function connect() {
 
 async function splitInFour(): Promise<void> {
   for (let left = 3; left > 0; left--) await cluster.split();
+}
+
+/** Returns the function that lets the leader append that command. */
+function delayNextCommand(group: string): () => void {
+  const { proposer } = cluster.getLeader(group);
+  const released = createDeferred<void>();
+  vi.spyOn(proposer, 'proposeStamped').mockImplementationOnce(async (...args) => {
+    await released.promise;
+    return proposer.proposeStamped(...args);
+  });
+  return () => released.resolve();
 }
 
 describe('after a split', () => {
@@ -115,15 +127,19 @@ describe('after a split', () => {
     const { firms, tills } = await connect();
     await cluster.split();
     await cluster.during(firms.get(MOVES).hire('ada'));
+    await cluster.pass(1_000);
     const till = tills.get(findTills(MOVES)[0]);
-    const amounts = count(60).map(Number);
-    const calls: Promise<unknown>[] = [];
-    for (const cents of amounts) {
-      calls.push(till.book(cents), till.read(), firms.get(MOVES).hire('ada'));
-      await cluster.pass(1);
-    }
+    const [releaseRoot, releaseChild] = [delayNextCommand('chat'), delayNextCommand('chat--2')];
+    const calls = [till.book(1), firms.get(MOVES).hire('bob')];
+    await cluster.pass(50);
+    await cluster.during(till.read());
+    calls.push(till.book(2));
+    // This reply makes the client look for further commands to send to the child.
+    releaseChild();
+    await cluster.pass(100);
+    releaseRoot();
     await cluster.during(Promise.all(calls));
-    expect((await cluster.during(till.read())).lines).toEqual(amounts);
+    expect((await cluster.during(till.read())).lines).toEqual([1, 2]);
   });
 });
 
