@@ -75,8 +75,8 @@ export function parseValue(text: string, schema: Schema, types: NamedTypes): unk
 }
 
 /**
- * Like {@link parseValue}, for a text that an operator has entered. Where no type is declared, as for the
- * result of a step, `{"$secret": "…"}` stands for a secret.
+ * Like {@link parseValue}, for a text that an operator has entered. Some values have no declared type, such as
+ * the result of a step. In such a value, the operator writes a secret as `{"$secret": "…"}`.
  */
 export function parseEnteredValue(text: string, schema: Schema, types: NamedTypes): unknown {
   const value = parseValue(text, schema, types);
