@@ -17,7 +17,7 @@ import { onTestFinished } from 'vitest';
 import { run } from '../dist/run.js';
 import { withFastTsconfig } from '../../../test/support/fast-tsconfig.js';
 
-const MAIN = fileURLToPath(new URL('../dist/main.js', import.meta.url));
+export const MAIN = fileURLToPath(new URL('../dist/main.js', import.meta.url));
 const NODE_MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 const TIMEOUT_MS = 90_000;
 const POLL_MS = 20;
@@ -142,6 +142,10 @@ export class Running {
 
   interrupt(): void {
     this.#child.kill('SIGINT');
+  }
+
+  kill(): void {
+    this.#child.kill('SIGKILL');
   }
 
   /** Polls until `condition` is true. After the time limit, rejects with the output so far. */

@@ -30,6 +30,8 @@ export interface ImportFile {
   readonly field: string | undefined;
   /** Set if the file is part of a dump. */
   readonly table?: TableDescription | undefined;
+  /** The moment of that dump, in milliseconds since 1970. */
+  readonly dumpedMs?: number | undefined;
 }
 
 export interface FileRow {

@@ -99,7 +99,7 @@ async function listFiles(
   if (!found?.isDirectory()) throw new UsageError(`${given} is neither a file nor a folder; check the path`);
   if (into !== undefined)
     throw new UsageError(`--into applies to files, but ${given} is a folder; pass one of its files`);
-  const { tables } = await readDumpManifest(path);
+  const { tables, timeMs: dumpedMs } = await readDumpManifest(path);
   for (const { importObstacle, name, rowCount } of tables)
     if (importObstacle && rowCount > 0)
       terminal.print(`${name}: ${formatCount(rowCount, 'row')} left out, because ${importObstacle}.`);
@@ -110,6 +110,7 @@ async function listFiles(
       machine: table.machine,
       field: table.field,
       table,
+      dumpedMs,
     }));
 }
 
@@ -118,16 +119,17 @@ async function describeFile(path: string, into: string | undefined): Promise<Imp
   if (ext === '.duckdb') throw new UsageError(`${path} is a database; dump to a folder, and import that`);
   const manifest = await readDumpManifest(folder).catch(() => undefined);
   const table = manifest?.tables.find((each) => getTablePath(folder, each.name) === path);
-  if (table && into === undefined) return { path, machine: table.machine, field: table.field, table };
+  const source = { path, table, dumpedMs: table && manifest?.timeMs };
+  if (table && into === undefined) return { ...source, machine: table.machine, field: table.field };
   const [, machine = '', field] = /^(.*?)(?:\.([^.]*))?$/s.exec(into ?? name)!;
-  return { path, machine, field: field || undefined, table };
+  return { ...source, machine, field: field || undefined };
 }
 
 function toDestination(cluster: Cluster, signal: AbortSignal): ImportDestination {
   const options = { signal, timeoutMs: TIMEOUT_MS };
   return {
-    begin: (group, machine) =>
-      cluster.group(group).command(toCall(BEGIN_IMPORT, machine), options) as Promise<ImportTarget>,
+    begin: (group, machine, dumpedMs) =>
+      cluster.group(group).command(toCall(BEGIN_IMPORT, machine, dumpedMs), options) as Promise<ImportTarget>,
     store({ data, group, key, machine, overwrites }) {
       const call = toCall(IMPORT_DATA, machine, key, new Secret(data), overwrites);
       return cluster

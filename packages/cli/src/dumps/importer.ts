@@ -5,6 +5,7 @@ import { COLUMN, encodeImportedData, type ImportDestination } from 'decoraft/int
 import { stat } from 'node:fs/promises';
 import { basename, relative } from 'node:path';
 import type { Invocation } from '../history/history-command.js';
+import { ErasedKeys } from './erased-keys.js';
 import { type ImportFile, type KeyColumns, readRows, RowReader } from './import-file.js';
 
 const MAX_PROBLEMS = 20;
@@ -22,13 +23,19 @@ export interface ImporterFlags extends KeyColumns {
   readonly skipExisting?: true;
 }
 
-export type Counts = Record<ImportStatus, number>;
+export type Counts = Record<ImportStatus | 'erased since the dump', number>;
 
 interface Row {
   readonly line: number;
   readonly group: string;
   readonly key: string;
   readonly data: ImportedData;
+  readonly isErased: boolean;
+}
+
+interface OpenedFile {
+  readonly reader: RowReader;
+  readonly erased: ErasedKeys;
 }
 
 export class Importer {
@@ -37,7 +44,9 @@ export class Importer {
   readonly #invocation: Invocation<ImporterFlags>;
   readonly #destination: ImportDestination;
   /** By path and group. */
-  readonly #readers = new Map<string, RowReader>();
+  readonly #opened = new Map<string, OpenedFile>();
+  /** Shared by the files of one machine, group and dump. */
+  readonly #erased = new Map<string, ErasedKeys>();
 
   constructor(invocation: Invocation<ImporterFlags>, destination: ImportDestination) {
     this.#invocation = invocation;
@@ -59,10 +68,12 @@ export class Importer {
   }
 
   async store(file: ImportFile): Promise<Counts> {
-    const counts = { created: 0, replaced: 0, unchanged: 0, kept: 0 };
+    const counts = { created: 0, replaced: 0, unchanged: 0, kept: 0, 'erased since the dump': 0 };
     let previous: Promise<unknown> | undefined;
     for await (const window of this.#readWindows(file, 'importing')) {
-      const sending = Promise.all(joinRows(window).map((rows) => this.#send(file, rows, counts)));
+      const wanted = window.filter(({ isErased }) => !isErased);
+      counts['erased since the dump'] += window.length - wanted.length;
+      const sending = Promise.all(joinRows(wanted).map((rows) => this.#send(file, rows, counts)));
       // It may fail before the next round awaits it.
       sending.catch(() => undefined);
       await previous;
@@ -85,8 +96,9 @@ export class Importer {
       const cells = this.#attempt(file, line, readCells);
       if (!cells) continue;
       const group = options.group ?? (cells[COLUMN.group] as string | undefined) ?? DEFAULT_GROUP;
-      const reader = await this.#openReader(file, group);
-      this.#attempt(file, line, () => window.push({ line, group, ...reader.read(cells) }));
+      const { erased, reader } = await this.#open(file, group);
+      const row = this.#attempt(file, line, () => reader.read(cells));
+      if (row) window.push({ line, group, ...row, isErased: erased.covers(row.key, row.data) });
       if (window.length < WINDOW_ROWS && readBytes - windowStart < WINDOW_BYTES) continue;
       signal.throwIfAborted();
       showProgress({ step, group: basename(file.path), done: readBytes, total });
@@ -97,13 +109,18 @@ export class Importer {
     yield window;
   }
 
-  async #openReader(file: ImportFile, group: string): Promise<RowReader> {
-    const id = `${group} ${file.path}`;
-    const reader =
-      this.#readers.get(id) ??
-      new RowReader(file, await this.#destination.begin(group, file.machine), this.#invocation.options);
-    this.#readers.set(id, reader);
-    return reader;
+  async #open(file: ImportFile, group: string): Promise<OpenedFile> {
+    const { dumpedMs = 0, machine, path } = file;
+    const fileId = `${group} ${path}`;
+    const known = this.#opened.get(fileId);
+    if (known) return known;
+    const target = await this.#destination.begin(group, machine, dumpedMs);
+    const machineId = `${group} ${machine} ${dumpedMs}`;
+    const erased = this.#erased.get(machineId) ?? new ErasedKeys(target);
+    const opened = { reader: new RowReader(file, target, this.#invocation.options), erased };
+    this.#erased.set(machineId, erased);
+    this.#opened.set(fileId, opened);
+    return opened;
   }
 
   /** Sends rows of one instance as one command. */

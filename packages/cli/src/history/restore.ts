@@ -18,6 +18,7 @@ import {
   defineHistoryCommand,
   isOnlySnapshot,
   parseList,
+  resolveLocation,
   UNCOMPARED_RESULTS,
 } from './history-command.js';
 
@@ -66,10 +67,10 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       .option('--replace', 'The old cluster is gone for good: let its continuous backup expire.')
       .option('--paused', 'Run no timer, message or service call of a workflow until `decoraft resume`.')
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
-  async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
+  async run({ from, options, showProgress, signal, terminal }) {
+    const { cwd, print } = terminal;
     const { app, id, ignoreHashes, to } = options;
-    const recorder =
-      options.erasures?.includes('://') === false ? resolve(cwd, options.erasures) : options.erasures;
+    const recorder = options.erasures && resolveLocation(options.erasures, terminal);
     const needsApp =
       (app ?? recorder) !== undefined || (await needsClasses(await openSource(from, { signal })));
     const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };

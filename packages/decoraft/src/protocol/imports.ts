@@ -2,7 +2,7 @@
  * The calls of `decoraft import`. Like those in `operator-calls.ts`, they are commands of a machine that has no state.
  * Everything in this file is part of the log's format.
  */
-import { machineId } from './ids.js';
+import { machineId, type MachineId } from './ids.js';
 import { declare } from './operator-calls.js';
 import type { StateTypes } from './schema.js';
 
@@ -10,7 +10,11 @@ export const IMPORT_NAME = 'decoraft.import';
 export const IMPORT_MACHINE = /* @__PURE__ */ machineId(IMPORT_NAME);
 
 /** Activates a new machine, logs the operator, and returns an {@link ImportTarget}. */
-export const BEGIN_IMPORT = /* @__PURE__ */ declare('begin', { machine: { kind: 'string' } });
+export const BEGIN_IMPORT = /* @__PURE__ */ declare('begin', {
+  machine: { kind: 'string' },
+  /** The moment of the dump, in milliseconds since 1970. 0 for other files. */
+  dumpedMs: { kind: 'number' },
+});
 
 /** Stores data in one instance. Returns an {@link ImportStatus} for its fields, or one for each row. */
 export const IMPORT_DATA = /* @__PURE__ */ declare('store', {
@@ -23,8 +27,11 @@ export const IMPORT_DATA = /* @__PURE__ */ declare('store', {
 });
 
 export interface ImportTarget {
+  readonly machine: MachineId;
   readonly hasKeys: boolean;
   readonly state: StateTypes;
+  /** The fingerprints of the entities and users that were erased after the dump. */
+  readonly erased: readonly string[];
 }
 
 export type ImportedData =

@@ -265,6 +265,7 @@ export {
   type DeliveredProposal,
   type DeliverProposal,
   findMovedTo,
+  getPartNumber,
   getRootGroup,
   getSlot,
   hasSlot,

@@ -40,6 +40,10 @@ export const getRootGroup = (group: string): string => group.replace(CHILD_SUFFI
 
 export const isChildGroup = (group: string): boolean => CHILD_SUFFIX.test(group);
 
+/** Returns 2 for `rooms--2`, and 1 for `rooms` itself. A child has a higher number than its parent. */
+export const getPartNumber = (group: string): number =>
+  isChildGroup(group) ? Number(group.split('--').at(-1)) : 1;
+
 /** @throws DecoraftError `InvalidArgument` for a name that only a split may give. */
 export function assertNotChildGroup(group: string): void {
   if (!isChildGroup(group)) return;

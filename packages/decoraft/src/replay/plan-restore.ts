@@ -1,7 +1,7 @@
 import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random } from '../base/index.js';
 import { chooseRestoredIndex } from '../host/index.js';
 import { INDEX_JUMP } from '../placement/index.js';
-import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '../protocol/index.js';
+import { DEFAULT_GROUP, getPartNumber, getRootGroup, isChildGroup } from '../protocol/index.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { createMisfitError, type CutState, findCut } from './cut.js';
 import { findChain, formatTime, getEnd, type History, locate, type Mark, type Position } from './history.js';
@@ -102,7 +102,7 @@ export async function fitTogether(
 
 /** As in `planSplit`, a child stays far above its ancestors: it receives their sessions and event positions. */
 function getOffset(group: string): number {
-  return isChildGroup(group) ? (Number(group.split('--').at(-1)) - 1) * INDEX_JUMP : 0;
+  return (getPartNumber(group) - 1) * INDEX_JUMP;
 }
 
 /** Chooses where the new logs begin: above every index that their keys have had in any cluster of the source. */

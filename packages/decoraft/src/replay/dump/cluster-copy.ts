@@ -4,6 +4,7 @@ import {
   encodeProposal,
   encodeTimestampedProposal,
   type ErasureRecord,
+  getPartNumber,
   getRootGroup,
   isChildGroup,
   type Proposal,
@@ -19,6 +20,7 @@ import { createLocalSupervisor } from '../read-ahead.js';
 import type { Relations } from '../cut.js';
 import type { WithReplay } from '../relations.js';
 import { Replay } from '../replay.js';
+import type { RestoreOptions } from '../restore.js';
 import { openSource, type Selection } from '../sources.js';
 
 /** Each entity is used once, so a larger cache would only take memory. */
@@ -26,7 +28,7 @@ const CACHE_BYTES = 16 * 2 ** 20;
 
 export interface CopyOptions extends Selection {
   /** A backup or a data directory. */
-  readonly from: string;
+  readonly from: RestoreOptions['from'];
   /** A continuous backup whose erasures apply, in addition to those of `from`. */
   readonly erasures?: string | undefined;
   /** A later backup of the same cluster. The erasures that its state remembers apply too. */
@@ -168,8 +170,6 @@ export class ClusterCopy {
     }
   };
 }
-
-const getPartNumber = (part: string): number => (isChildGroup(part) ? Number(part.split('--').at(-1)) : 1);
 
 /** The parent has given up the keys, but their last changes are still in its queue. */
 function finishHandOver(child: Replica, name: string, parent: SplitState): void {

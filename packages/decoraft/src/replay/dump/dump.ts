@@ -28,7 +28,7 @@ import {
   decodeMachineState,
   decodeState,
   encodeMachineState,
-  findImportObstacle,
+  findWriteObstacle,
   getFields,
   type Message,
   type RegisteredMachine,
@@ -182,7 +182,7 @@ class Dumper {
       className: table.machine,
       hasKeys: entityOptions !== undefined,
       types: JSON.stringify(table.state ?? null),
-      importObstacle: findImportObstacle(machine),
+      importObstacle: findWriteObstacle(machine),
     };
     const maps = listGrowingMaps(machine);
     const ofFields = schemas && !instance.snapshot ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);

@@ -25,8 +25,8 @@ export interface ImportRequest {
 
 /** Receives an import. The requests for one key take effect in the order of their calls. */
 export interface ImportDestination {
-  /** Must precede the first request for that machine and group. */
-  begin(group: string, machine: string): Promise<ImportTarget>;
+  /** Must precede the first request for that machine and group. See `BEGIN_IMPORT`. */
+  begin(group: string, machine: string, dumpedMs: number): Promise<ImportTarget>;
   store(request: ImportRequest): Promise<readonly ImportStatus[]>;
   /** Must be awaited after about a thousand requests. */
   drain?(): Promise<void>;
@@ -42,7 +42,7 @@ export class ImportRehearsal implements ImportDestination {
     this.#copy = copy;
   }
 
-  async begin(group: string, name: string): Promise<ImportTarget> {
+  async begin(group: string, name: string, dumpedMs: number): Promise<ImportTarget> {
     const parts = this.#parts.get(group) ?? [];
     this.#parts.set(group, parts);
     if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
@@ -56,7 +56,7 @@ export class ImportRehearsal implements ImportDestination {
       );
       applyLocally(replica, { ...all, machines, onlyFirst: false });
     }
-    return run(parts[0]!.replica, BEGIN_IMPORT, [name]) as ImportTarget;
+    return run(parts[0]!.replica, BEGIN_IMPORT, [name, dumpedMs]) as ImportTarget;
   }
 
   async store({ data, group, key, machine, overwrites }: ImportRequest): Promise<readonly ImportStatus[]> {

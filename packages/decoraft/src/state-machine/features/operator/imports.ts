@@ -8,7 +8,6 @@
  * operator runs it again.
  */
 import {
-  ADMIN_ROLE,
   areEqualBytes,
   bytesToKey,
   type CheckAccess,
@@ -32,7 +31,6 @@ import {
   type ImportedData,
   type ImportStatus,
   type ImportTarget,
-  isWorkflow,
   machineId,
   type Outcome,
   parseStateTypes,
@@ -40,7 +38,6 @@ import {
   type StateTypes,
 } from '../../../protocol/index.js';
 import { getRunning } from '../../api/machine.js';
-import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
@@ -49,7 +46,13 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { copyGraph } from '../../state/object-graph.js';
-import { rebuildDerivedFields } from './operator-calls.js';
+import type { Erasures } from '../erasure/feature.js';
+import {
+  authorizeOperator,
+  findWriteObstacle,
+  rebuildDerivedFields,
+  runIntervention,
+} from './intervention.js';
 
 const TABLE: CallTable = {
   name: IMPORT_NAME,
@@ -57,8 +60,8 @@ const TABLE: CallTable = {
   types: {},
 };
 
-/** `begin` has only the first. */
-type Arguments = readonly [machine: string, key: string, data: Secret, overwrites: boolean];
+type BeginArguments = readonly [machine: string, dumpedMs: number];
+type StoreArguments = readonly [machine: string, key: string, data: Secret, overwrites: boolean];
 type Fields = ImportedData & { readonly kind: 'fields' };
 type Rows = ImportedData & { readonly kind: 'rows' };
 
@@ -73,9 +76,11 @@ export class Imports implements Feature {
     findFirstUse: (call, checkAccess) => this.#findFirstUse(call, checkAccess),
   };
   readonly #core: ReplicaCore;
+  readonly #erasures: Erasures;
 
-  constructor(core: ReplicaCore) {
+  constructor(core: ReplicaCore, erasures: Erasures) {
     this.#core = core;
+    this.#erasures = erasures;
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */
@@ -97,11 +102,8 @@ export class Imports implements Feature {
 
   /** Returns the name of the machine. */
   #authorize(call: Call, checkAccess: CheckAccess | undefined): string {
-    const { name: method } = getOperation('cmd', TABLE, call);
-    checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: IMPORT_NAME, method }, () =>
-      this.#readArguments(call),
-    );
-    return this.#readArguments(call)[0];
+    authorizeOperator(this.#core, TABLE, call, checkAccess);
+    return this.#readArguments(call)[0] as string;
   }
 
   /** An import is often the first use of a new machine. */
@@ -114,33 +116,40 @@ export class Imports implements Feature {
   }
 
   #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    const { codec, commands, options } = this.#core;
-    // Without a session, so that the end of the import calls no `sessionEnded()`.
-    const position = commands.nextPosition(undefined, principal);
-    let outcome: Outcome;
-    try {
-      const value =
-        call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position);
-      outcome = { kind: 'value', value };
-    } catch (thrown) {
-      outcome = toErrorOutcome(codec, thrown);
-    }
-    options.onCommand?.(call, { ...position, session }, outcome);
-    return outcome;
+    return runIntervention(this.#core, call, { session, principal }, (position) =>
+      call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position),
+    );
   }
 
   #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
     const { codec, effects } = this.#core;
-    const [name] = this.#readArguments(call);
-    const { keys, state } = this.#findMachine(name);
+    const [name, dumpedMs] = this.#readArguments(call) as BeginArguments;
+    const { keys, machine, state } = this.#findMachine(name);
+    const erased = keys && dumpedMs > 0 ? this.#listErased(dumpedMs) : [];
     const action = `begun an import into ${name}`;
     effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
-    return codec.encode({ hasKeys: keys !== undefined, state } satisfies ImportTarget);
+    return codec.encode({
+      machine: machine.id,
+      hasKeys: keys !== undefined,
+      state,
+      erased,
+    } satisfies ImportTarget);
+  }
+
+  #listErased(dumpedMs: number): readonly string[] {
+    const { forgottenUntilMs, records } = this.#erasures.memory;
+    if (forgottenUntilMs < dumpedMs)
+      return records.flatMap(({ fingerprints, timeMs }) => (timeMs >= dumpedMs ? fingerprints : []));
+    const problem = `the group only remembers its erasures since ${new Date(forgottenUntilMs).toISOString()}`;
+    throw new DecoraftError(
+      'NotFound',
+      `${problem}, so this dump could bring erased data back; use a newer dump`,
+    );
   }
 
   #store(call: Call, position: CommandPosition): Uint8Array {
     const { codec, commands, options } = this.#core;
-    const [name, givenKey, encoded, overwrites] = this.#readArguments(call);
+    const [name, givenKey, encoded, overwrites] = this.#readArguments(call) as StoreArguments;
     const { keys, machine, state } = this.#findMachine(name);
     const key = keys && givenKey;
     const exists = keys?.exists(key);
@@ -214,7 +223,7 @@ export class Imports implements Feature {
       throw new DecoraftError('NotFound', `the group runs no machine ${name}; it has ${names}`);
     }
     const { active: machine } = machines.find(table.activated.machine)!;
-    const obstacle = findImportObstacle(machine);
+    const obstacle = findWriteObstacle(machine);
     if (obstacle)
       throw new DecoraftError(
         'InvalidArgument',
@@ -223,21 +232,9 @@ export class Imports implements Feature {
     return { machine, state: table.state!, keys: machines.getInstances(machine.id).keys };
   }
 
-  #readArguments(call: Call): Arguments {
-    return decodeCall('cmd', TABLE, call, { codec: this.#core.codec }) as unknown as Arguments;
+  #readArguments(call: Call): readonly unknown[] {
+    return decodeCall('cmd', TABLE, call, { codec: this.#core.codec });
   }
-}
-
-/** Returns the reason why a machine takes no import. */
-export function findImportObstacle({
-  instance,
-  isTransactional,
-  name,
-  table,
-}: RegisteredMachine): string | undefined {
-  if (name.startsWith('decoraft.') || !isTransactional || isWorkflow(table))
-    return 'Decoraft manages its state';
-  return instance.snapshot || !table.state ? 'its class stores no typed fields' : undefined;
 }
 
 /** Returns the text of the argument `data`. */

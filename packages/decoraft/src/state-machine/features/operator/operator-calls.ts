@@ -6,20 +6,13 @@
  * transactions, indexes, live queries, snapshots and splits need no code here. `value-slot.ts` finds the
  * value and checks its type.
  */
-import {
-  ADMIN_ROLE,
-  type CheckAccess,
-  DecoraftError,
-  forbidContext,
-  type Principal,
-} from '../../../base/index.js';
+import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
 import {
   type Call,
   CALL_INTERNAL,
   EDIT_VALUE,
   type EditableValue,
   isOperatorCommand,
-  isWorkflow,
   machineId,
   type MachineId,
   type OperationId,
@@ -30,16 +23,18 @@ import {
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CommandMethod } from '../../replica/execution/running-command.js';
-import { toRejection } from '../../replica/registry/operation.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
-import { resetDerived } from '../../state/machine-state.js';
-import { ABORTED } from '../../state/undo-log.js';
+import {
+  authorizeOperator,
+  findWriteObstacle,
+  rebuildDerivedFields,
+  runIntervention,
+} from './intervention.js';
 import { ValueSlot } from './value-slot.js';
 import type { Address } from '../../replica/common/delivery.js';
-import { findRealm, runPure } from '../../realm/realm.js';
 
 const TABLE: CallTable = {
   name: OPERATOR_NAME,
@@ -97,17 +92,10 @@ export class OperatorCalls implements Feature {
   /** An edit depends on the state, so only its entry can check more than the caller. */
   #check(call: Call, { checkAccess, isApplied, kind }: CheckContext): void {
     getOperation(kind, TABLE, call);
-    this.#authorize(call, checkAccess);
+    authorizeOperator(this.#core, TABLE, call, checkAccess);
     this.#readArguments(call);
     // A repeated command must receive its first reply, whatever the group has activated since.
     if (call.operation === CALL_INTERNAL.id && !isApplied) this.#resolveInternal(call);
-  }
-
-  #authorize(call: Call, checkAccess: CheckAccess | undefined): void {
-    const { name: method } = getOperation('cmd', TABLE, call);
-    checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: OPERATOR_NAME, method }, () =>
-      this.#readArguments(call),
-    );
   }
 
   /**
@@ -115,7 +103,7 @@ export class OperatorCalls implements Feature {
    */
   #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
     if (call.operation !== CALL_INTERNAL.id) return undefined;
-    this.#authorize(call, checkAccess);
+    authorizeOperator(this.#core, TABLE, call, checkAccess);
     const { machines } = this.#core;
     const [name, id] = this.#readArguments(call) as CallArguments;
     const machine = this.#findId(name);
@@ -154,11 +142,8 @@ export class OperatorCalls implements Feature {
   }
 
   #edit(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    const { codec, commands, options } = this.#core;
-    // Without a session, so that the end of the console's session calls no `sessionEnded()` of the entity.
-    const position = commands.nextPosition(undefined, principal);
-    let outcome: Outcome;
-    try {
+    const { codec, commands } = this.#core;
+    return runIntervention(this.#core, call, { session, principal }, (position) => {
       const [path, seen, value] = this.#readArguments(call) as EditArguments;
       const { key, machine, openSlot, where } = this.#findTarget(path);
       const run = (self: RegisteredMachine): Uint8Array => {
@@ -176,13 +161,9 @@ export class OperatorCalls implements Feature {
         run,
       };
       const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
-      outcome = { kind: 'value', value: result };
       this.#report(`edited ${where}`, { machine: machine.id, key }, principal);
-    } catch (thrown) {
-      outcome = toErrorOutcome(codec, thrown);
-    }
-    options.onCommand?.(call, { ...position, session }, outcome);
-    return outcome;
+      return result;
+    });
   }
 
   /** Finds the existing instance that a path names. Runs none of its code. */
@@ -193,10 +174,9 @@ export class OperatorCalls implements Feature {
     if (!activated) throw new DecoraftError('NotFound', `the group runs no machine ${name}; check the name`);
     const { active: machine } = machines.find(id)!;
     const { state } = activated;
-    const isOwn =
-      machine.name.startsWith('decoraft.') || !machine.isTransactional || isWorkflow(machine.table);
-    if (isOwn || machine.instance.snapshot || !state) {
-      const reason = isOwn ? 'Decoraft manages its state' : 'its class stores no typed fields';
+    const obstacle = findWriteObstacle(machine);
+    if (obstacle || !state) {
+      const reason = obstacle ?? 'its class stores no typed fields';
       throw new DecoraftError(
         'InvalidArgument',
         `${name} cannot be edited, because ${reason}; call a command`,
@@ -233,17 +213,4 @@ export class OperatorCalls implements Feature {
 function createConflictError(where: string, current: string): DecoraftError {
   const message = `${where} has changed to ${current.slice(0, 200)} since you have read it; check it, and edit again`;
   return new DecoraftError('CommandRejected', message);
-}
-
-/**
- * Fills the derived fields as after a restart, but within the transaction: the hook may refuse the new value.
- */
-export function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
-  const where = `${name}.restored`;
-  resetDerived(instance, derived);
-  try {
-    runPure(findRealm(instance), () => forbidContext(where, () => instance.restored?.()));
-  } catch (thrown) {
-    throw thrown === ABORTED ? thrown : toRejection(thrown, where);
-  }
 }

@@ -1,0 +1,74 @@
+/** The steps that edits and imports share. Both write to an instance without a command of its class. */
+import { ADMIN_ROLE, type CheckAccess, forbidContext, type Principal } from '../../../base/index.js';
+import { type Call, isWorkflow, type Outcome, type SessionId } from '../../../protocol/index.js';
+import { findRealm, runPure } from '../../realm/realm.js';
+import { toErrorOutcome } from '../../replica/common/entry-result.js';
+import type { CommandPosition } from '../../replica/common/position.js';
+import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
+import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
+import { toRejection } from '../../replica/registry/operation.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import { resetDerived } from '../../state/machine-state.js';
+import { ABORTED } from '../../state/undo-log.js';
+
+interface Operator {
+  readonly session: SessionId | undefined;
+  readonly principal: Principal | undefined;
+}
+
+/** @throws DecoraftError `PermissionDenied` unless the caller is an administrator. */
+export function authorizeOperator(
+  { codec }: ReplicaCore,
+  table: CallTable,
+  call: Call,
+  checkAccess: CheckAccess | undefined,
+): void {
+  const { name: method } = getOperation('cmd', table, call);
+  checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: table.name, method }, () =>
+    decodeCall('cmd', table, call, { codec }),
+  );
+}
+
+/** Returns the reason why an operator cannot write the fields of a machine. */
+export function findWriteObstacle({
+  instance,
+  isTransactional,
+  name,
+  table,
+}: RegisteredMachine): string | undefined {
+  if (name.startsWith('decoraft.') || !isTransactional || isWorkflow(table))
+    return 'Decoraft manages its state';
+  return instance.snapshot || !table.state ? 'its class stores no typed fields' : undefined;
+}
+
+/** Runs `write` as the next command of the entry. It returns the encoded result. */
+export function runIntervention(
+  { codec, commands, options }: ReplicaCore,
+  call: Call,
+  { principal, session }: Operator,
+  write: (position: CommandPosition) => Uint8Array,
+): Outcome {
+  // Without a session, so that the end of the operator's session calls no `sessionEnded()` of the entity.
+  const position = commands.nextPosition(undefined, principal);
+  let outcome: Outcome;
+  try {
+    outcome = { kind: 'value', value: write(position) };
+  } catch (thrown) {
+    outcome = toErrorOutcome(codec, thrown);
+  }
+  options.onCommand?.(call, { ...position, session }, outcome);
+  return outcome;
+}
+
+/**
+ * Fills the derived fields as after a restart, but within the transaction: the hook may refuse the new value.
+ */
+export function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
+  const where = `${name}.restored`;
+  resetDerived(instance, derived);
+  try {
+    runPure(findRealm(instance), () => forbidContext(where, () => instance.restored?.()));
+  } catch (thrown) {
+    throw thrown === ABORTED ? thrown : toRejection(thrown, where);
+  }
+}
