@@ -1,4 +1,4 @@
-import { cmd, index, type Secret, StateMachine, table, type Unchecked } from 'decoraft';
+import { cmd, index, ref, type Secret, StateMachine, table, type Unchecked } from 'decoraft';
 
 export interface Goods {
   text: string;
@@ -28,15 +28,23 @@ export class Shelf extends StateMachine {
     this.code = code;
     this.goods.set(this.goods.size, goods);
   }
+
+  @cmd removeIn(delayMs: number): void {
+    this.schedule(delayMs, 'remove');
+  }
+
+  @cmd remove(): void {
+    this.destroy();
+  }
 }
 
 export class Depot extends StateMachine {
   total = 0;
-  sites = new Map<string, { name: string }>();
+  items = new Map<string, { name: string }>();
 
   @cmd add(id: string, name: string): void {
     this.total += 1;
-    this.sites.set(id, { name });
+    this.items.set(id, { name });
   }
 }
 
@@ -50,5 +58,30 @@ export class Jug extends StateMachine {
 
   @cmd({ internal: true }) fill(cents: number): void {
     this.cents += cents;
+  }
+}
+
+export class Urn extends StateMachine {
+  static readonly partitioned = true;
+
+  cents = 0;
+
+  @cmd pour(to: string, cents: number): void {
+    this.cents -= cents;
+    ref(Urn, 'urns', to).fill(cents);
+  }
+
+  @cmd({ internal: true }) fill(cents: number): void {
+    this.cents += cents;
+  }
+}
+
+/** The users of `docs/guide/dump.md`. */
+export class Patron extends StateMachine {
+  joined = new Date(0);
+  orders = table<string, { cents: number }>();
+
+  @cmd join(): void {
+    this.joined = new Date(this.context.time);
   }
 }

@@ -8,21 +8,21 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       total: 'number',
-      sites: 'Map<string, { name: string }>',
+      items: 'Map<string, { name: string }>',
     },
   },
   code: {
-    id: '81339c918d9e',
+    id: 'e597a17a882c',
     release: 1,
     fingerprint: {
-      'command add': '84b93666bce9',
-      'field sites': '8dd1c3c9f35b',
+      'command add': '324bfecc0b65',
+      'field items': '8dd1c3c9f35b',
       'field total': '731e8a229f21',
       hooks: 'd08928d98354',
     },
   },
   sources: {
-    '../shelf.machine.ts': '24e92e0a',
+    '../shelf.machine.ts': '151d292d',
   },
 });
 export type Depot = Source;

@@ -21,7 +21,7 @@ export const Jug: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shelf.machine.ts': '24e92e0a',
+    '../shelf.machine.ts': '151d292d',
   },
 });
 export type Jug = Source;

@@ -2,4 +2,6 @@
 /* eslint-disable */
 export * from './depot.operations.js';
 export * from './jug.operations.js';
+export * from './patron.operations.js';
 export * from './shelf.operations.js';
+export * from './urn.operations.js';

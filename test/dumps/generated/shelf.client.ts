@@ -18,4 +18,14 @@ export class ShelfClient extends MachineClient {
   put(goods: Goods, code?: Secret): Promise<void> {
     return this.command('put', [goods, code]);
   }
+
+  /** @see {@link Shelf.removeIn} */
+  removeIn(delayMs: number): Promise<void> {
+    return this.command('removeIn', [delayMs]);
+  }
+
+  /** @see {@link Shelf.remove} */
+  remove(): Promise<void> {
+    return this.command('remove', []);
+  }
 }

@@ -18,10 +18,12 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '17a786424c87',
+    id: '901fd9c167bc',
     release: 1,
     fingerprint: {
       'command put': '5c3a382a6574',
+      'command remove': '3b83aa1afe57',
+      'command removeIn': '0e6fc0bffba9',
       'field code': 'd25968d3a0f7',
       'field goods': '02d9d3d3dac6',
       'field latest': 'd25968d3a0f7',
@@ -33,7 +35,7 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shelf.machine.ts': '24e92e0a',
+    '../shelf.machine.ts': '151d292d',
   },
 });
 export type Shelf = Source;

@@ -9,4 +9,6 @@ qry byName($range: { prefix?: string | number | boolean | (string | number | boo
   number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: string }[]; next?: string; isIncomplete?: true }
 cmd put(goods: unknown, code?: Secret): void
+cmd removeIn(delayMs: number): void
+cmd remove(): void
 `;
