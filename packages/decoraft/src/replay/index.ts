@@ -55,7 +55,7 @@ export {
 } from './restore.js';
 export { openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
-export { hasErasures } from './erase-again.js';
+export { hasErasures, type RestoredErasures } from './erase-again.js';
 export type { CopyOptions } from './dump/cluster-copy.js';
 export type { DumpOptions, DumpResult } from './dump/dump.js';
 export { type Cells, COLUMN, type ColumnType, getColumnType, Layout, readCell } from './dump/layout.js';
