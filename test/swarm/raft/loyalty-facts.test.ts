@@ -4,8 +4,9 @@ import { expect, it } from 'vitest';
 import { loyaltyFacts } from './loyalty-facts.js';
 
 /** Node `a` answers a heartbeat of `b` in term 8. After `messages`, it votes for `c` in term 9. */
-function voteAfter(...messages: object[]): void {
+function voteAfter(messages: readonly object[], wiped?: string): void {
   const check = loyaltyFacts(() => 0, 250);
+  if (wiped) check.steppedUnseen!(wiped);
   const step = (status: object) => check.stepped!({ id: 'a', life: 1, raft: { status } } as NodeProbe);
   step({ term: 8, leader: 'b', vote: 'b' });
   for (const message of [{ kind: 'heartbeat-response', from: 'a', to: 'b', term: 8 }, ...messages])
@@ -16,11 +17,18 @@ function voteAfter(...messages: object[]): void {
 const refusal = { kind: 'pre-vote-response', from: 'c', to: 'a', term: 9, granted: false };
 
 it('reports a vote of a node that has a leader', () => {
-  expect(() => voteAfter()).toThrow('a voted in term 9 for c');
-  expect(() => voteAfter({ ...refusal, granted: true })).toThrow('a voted in term 9 for c');
-  expect(() => voteAfter({ ...refusal, term: 8 })).toThrow('a voted in term 9 for c');
+  expect(() => voteAfter([])).toThrow('a voted in term 9 for c');
+  expect(() => voteAfter([{ ...refusal, granted: true }])).toThrow('a voted in term 9 for c');
+  expect(() => voteAfter([{ ...refusal, term: 8 }])).toThrow('a voted in term 9 for c');
 });
 
 it('accepts the vote if a late refusal has told the node that the term of its leader is over', () => {
-  expect(() => voteAfter(refusal)).not.toThrow();
+  expect(() => voteAfter([refusal])).not.toThrow();
+});
+
+it('accepts a transfer without a `timeout-now` only if the leader has lost its disk', () => {
+  const request = { kind: 'vote-request', from: 'c', to: 'a', term: 9, transfer: true };
+  expect(() => voteAfter([request], 'b')).not.toThrow();
+  expect(() => voteAfter([request], 'd')).toThrow('a voted in term 9 for c');
+  expect(() => voteAfter([{ ...request, transfer: false }], 'b')).toThrow('a voted in term 9 for c');
 });

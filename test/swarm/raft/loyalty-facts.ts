@@ -21,13 +21,17 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
   const chosen = new Set<string>();
   /** Nodes whose request was refused, with the term of the refusal. They enter it, and so lose their leader (§5.1). */
   const refused = new Set<string>();
-  /** Nodes that lost their disk. Others ignore their messages. */
+  /** Nodes that lost their disk. Checks do not receive their messages. */
   const unseen = new Set<string>();
+  /** Candidates whose vote requests claim a leadership transfer, with the term. */
+  const claimedTransfers = new Set<string>();
   const seen = new Map<string, { readonly life: number; readonly status: RaftStatus }>();
   return {
     steppedUnseen: (id) => void unseen.add(id),
     sent: (message) => {
       if (message.kind === 'timeout-now') chosen.add(`${message.to}/${message.term + 1}`);
+      if (message.kind === 'vote-request' && message.transfer)
+        claimedTransfers.add(`${message.from}/${message.term}`);
       if ('granted' in message && !message.granted) refused.add(`${message.to}/${message.term}`);
       if (message.kind !== 'heartbeat-response') return;
       lastHeartbeats.set(message.from, { leader: message.to, term: message.term, atMs: nowMs() });
@@ -42,6 +46,8 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
       const last = lastHeartbeats.get(id);
       const { leader, term: termBefore } = before.status;
       if (last?.leader !== leader || last.term !== termBefore || chosen.has(`${vote}/${term}`)) return;
+      // A node that lost its disk before the first election may lead. Its `timeout-now` never reaches this check.
+      if (unseen.has(leader) && claimedTransfers.has(`${vote}/${term}`)) return;
       const agoMs = nowMs() - last.atMs;
       if (agoMs >= loyalForMs) return;
       const finding = `${id} voted in term ${term} for ${vote}, ${agoMs} ms after a heartbeat from ${leader}, the leader of term ${termBefore}`;
