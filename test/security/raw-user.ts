@@ -12,10 +12,17 @@ import {
   type Reply,
   type SessionId,
 } from 'decoraft/internal/protocol';
-import { type Channel, defaultLimits, encodeValue, methodId, serviceId } from 'decoraft/internal/rpc';
+import {
+  type Channel,
+  defaultLimits,
+  encodeValue,
+  methodId,
+  serviceId,
+  writeHello,
+  writeRequest,
+} from 'decoraft/internal/rpc';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
-import { writeHello, writeRequest } from '../../packages/decoraft/dist/rpc/frames.js';
 import type { Filter } from './profiles.machine.js';
 
 export const GROUP = serviceId(groupServiceName('main'));

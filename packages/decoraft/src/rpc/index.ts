@@ -28,7 +28,15 @@ export {
   parseAddress,
 } from './connection.js';
 export { type ClientCredentials, type ClusterSecret, resolveToken, type TlsFiles } from './credentials.js';
-export { type Frame, type RawFrame, readFrames, splitFrames, WHOLE_PAYLOAD_BYTES } from './frames.js';
+export {
+  type Frame,
+  type RawFrame,
+  readFrames,
+  splitFrames,
+  WHOLE_PAYLOAD_BYTES,
+  writeHello,
+  writeRequest,
+} from './frames.js';
 export {
   checkConnectionLimits,
   type ConnectionLimits,
