@@ -6,6 +6,7 @@ import { CONNECTIONS } from './list/connections.js';
 import { CONTAINMENT } from './list/containment.js';
 import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
+import { DUMPS } from './list/dumps.js';
 import { ELECTIONS } from './list/elections.js';
 import { ERASURES } from './list/erasures.js';
 import { HEALTH } from './list/health.js';
@@ -50,6 +51,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PARTITIONS,
   ...WORKFLOWS,
   ...SECRETS,
+  ...DUMPS,
   ...SEMANTICS,
   ...VERIFICATION,
   ...COLLECTIONS,

@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { beginImport, importData } from '../support/imports.js';
 import { freePeers, until } from '../support/node-process.js';
 import { useBuiltInMachines } from './built-in-machines.js';
 import {
@@ -68,6 +69,8 @@ async function run(): Promise<Expected['results']> {
   await untilReleased(cluster);
   await usePurses(first, cluster);
   await editRow(first, cluster);
+  await importPurses(first, ['imported']);
+  await importJournal(first);
   await startErrands(first);
   await getRelay(cluster).start(1);
   await useBuiltInMachines(cluster);
@@ -82,6 +85,7 @@ async function run(): Promise<Expected['results']> {
   await upgrade(second, cluster);
   await untilReleased(cluster);
   await split(second, cluster);
+  await importPurses(second, ['imported-a', 'imported-b', 'imported-c', 'imported-d']);
   await second.raft.holdUpgrades();
   await second.close();
 
@@ -193,6 +197,46 @@ async function editRow(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await operator.group('shop').command(toEditCall(seen, '200'));
 }
 
+/** Fields and rows with each status, an owner, and a wrong type. */
+async function importPurses(node: DecoraftNode, keys: readonly string[]): Promise<void> {
+  await using operator = await signIn(node, { secret: SECRET });
+  const shop = operator.group('shop');
+  await beginImport(shop, 'purses');
+  for (const [sum, overwrites, status] of [
+    [5, false, 'created'],
+    [5, false, 'unchanged'],
+    [6, false, 'kept'],
+    [7, true, 'replaced'],
+  ] as const) {
+    const replies = keys.flatMap((key) => {
+      const target = { machine: 'purses', key, overwrites };
+      return [
+        importData(shop, target, { kind: 'fields', fields: { sum }, owner: 'eve' }),
+        importData(shop, target, { kind: 'rows', field: 'gains', rows: [[0, sum]] }),
+      ];
+    });
+    for (const reply of await Promise.all(replies)) assert.deepEqual(reply, [status]);
+  }
+  const wrong = importData(
+    shop,
+    { machine: 'purses', key: 'wrong' },
+    { kind: 'fields', fields: { sum: 'five' } },
+  );
+  await assert.rejects(wrong, { code: 'InvalidArgument' });
+}
+
+/** A field of a single machine, and an entry of its Map. */
+async function importJournal(node: DecoraftNode): Promise<void> {
+  await using operator = await signIn(node, { secret: SECRET });
+  const machine = 'journal';
+  const fields = { kind: 'fields', fields: { limits: [1] } } as const;
+  const rows = { kind: 'rows', field: 'ticks', rows: [[0, 1]] } as const;
+  await beginImport(operator, machine);
+  assert.deepEqual(await importData(operator, { machine }, fields), ['kept']);
+  assert.deepEqual(await importData(operator, { machine, overwrites: true }, fields), ['replaced']);
+  assert.deepEqual(await importData(operator, { machine }, rows), ['created']);
+}
+
 /** Runs of a user, which wait through the split and the change of their code. */
 async function startErrands(node: DecoraftNode): Promise<void> {
   await using user = await signIn(node, {
@@ -249,6 +293,9 @@ async function rollBackAndErase(node: DecoraftNode, cluster: Cluster): Promise<v
   });
   await getPurses(user).get('ivy').add(3);
   await admin.erase({ principal: 'ivy', includesCreated: true });
+  await using operator = await signIn(node, { secret: SECRET });
+  // The import of an older dump receives this erasure.
+  await beginImport(operator.group('shop'), 'purses', Date.now() - DAY_MS);
   admin.close();
 }
 

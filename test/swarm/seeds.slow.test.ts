@@ -50,6 +50,23 @@ test.each(seeds(1))('repairs lose no write, also during a split: seed %i', { tag
   expectNoViolation(seed, 'repairs splits nodes=4 maxSplits=1 durationMs=3000', 'transfer snapshot'),
 );
 
+test('imports overwrite only on request, and awaited messages have run', async () => {
+  const focus = 'imports messages messageWaitShare=0.2 nodes=1 clients=2 thinkMs=80 durationMs=2000';
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const statuses = ['created', 'unchanged', 'kept', 'replaced'];
+  const situations = statuses.flatMap((status) => [`imports.fields-${status}`, `imports.rows-${status}`]);
+  expect([...situations, 'messages.wait'].filter((name) => !counts[name])).toEqual([]);
+});
+
+test.each(seeds(1))('imports stay exact in a split and a deployment: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(
+    seed,
+    'imports splits upgrades upgradeAtMs=1500 nodes=4 maxSplits=1 durationMs=3000',
+    'kill transfer snapshot',
+  ),
+);
+
 test.each(seeds(1))('erased entities stay erased, also in a split: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(seed, 'erasures splits nodes=4 maxSplits=1 durationMs=3000', 'kill transfer snapshot'),
 );

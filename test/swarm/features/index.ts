@@ -13,6 +13,7 @@ import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
 import { history } from './history.js';
 import { idempotencyKeys } from './idempotency-keys.js';
+import { imports } from './imports.js';
 import { indexes } from './indexes.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
@@ -59,6 +60,7 @@ export const FEATURES: readonly Feature[] = [
   lifecycles,
   tables,
   repairs,
+  imports,
   erasures,
   messages,
   timers,

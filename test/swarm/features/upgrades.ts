@@ -10,6 +10,7 @@ import { MigratedProfile } from '../links/profile.js';
 import { MigratedPurse } from '../links/purse.js';
 import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
 import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
+import { MigratedCrate } from './imports.js';
 
 // prettier-ignore
 const HISTORIES: readonly (readonly Behaviour[])[] = [
@@ -37,6 +38,7 @@ export const upgrades: Feature = {
       cluster.build = {
         ...cluster.build,
         ...changes,
+        ...(has('imports') && { crates: () => entities(MigratedCrate) }),
         ...(has('indexes') && { scores: () => entities(Inverted) }),
         ...(has('transactions') && { purses: () => entities(MigratedPurse) }),
         ...(has('unique-keys') && { profiles: () => entities(MigratedProfile) }),

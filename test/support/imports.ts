@@ -1,0 +1,36 @@
+/** Sends the calls of `decoraft import`, without its files and its own checks. */
+import { type Cluster, Secret } from 'decoraft/client';
+import {
+  BEGIN_IMPORT,
+  IMPORT_DATA,
+  IMPORT_NAME,
+  type ImportedData,
+  type ImportStatus,
+} from 'decoraft/internal/protocol';
+import { encodeImportedData } from 'decoraft/internal/state-machine';
+
+type Group = Pick<Cluster, 'command'>;
+
+interface Target {
+  readonly machine: string;
+  /** Absent for a single machine. */
+  readonly key?: string;
+  readonly overwrites?: boolean;
+}
+
+export async function beginImport(group: Group, machine: string, dumpedMs = 0): Promise<void> {
+  await group.command(toCall(BEGIN_IMPORT, [machine, dumpedMs]));
+}
+
+export function importData(
+  group: Group,
+  { key, machine, overwrites = false }: Target,
+  data: ImportedData,
+): Promise<ImportStatus[]> {
+  const call = toCall(IMPORT_DATA, [machine, key ?? '', new Secret(encodeImportedData(data)), overwrites]);
+  return group.command({ ...call, key, keyMachine: machine }) as Promise<ImportStatus[]>;
+}
+
+function toCall({ id, name }: typeof IMPORT_DATA, args: unknown[]) {
+  return { machine: IMPORT_NAME, operation: id, name, args };
+}
