@@ -1,5 +1,5 @@
 /**
- * `npm run blackbox -- --minutes 10 [--seed N]`: runs `test/blackbox/blackbox.process.test.ts` longer and
+ * `npm run blackbox -- --minutes 10 [--seed N]`: runs `test/rigs/blackbox/blackbox.process.test.ts` longer and
  * with more clients than `test:faults`. It starts real processes, connects each pair through a faulty proxy,
  * and kills or pauses processes every few seconds. Prints a summary; after a violation, exits with 1 and
  * keeps disks and histories.
@@ -18,7 +18,7 @@ const env = {
   DECORAFT_BLACKBOX_MINUTES: minutes,
   DECORAFT_TEST_SEED: seed,
 };
-const command = 'npx vitest run test/blackbox/blackbox.process.test.ts';
+const command = 'npx vitest run test/rigs/blackbox/blackbox.process.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });
 process.exitCode = status ?? 1;
 

@@ -27,21 +27,21 @@ const scripts = {
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   screenshots: ['tsx test/support/shop-drafts.ts', 'node --import tsx scripts/screenshots.mjs'],
   swarm: ['node --import tsx scripts/swarm.mjs'],
-  'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
-  parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/parity/main.mjs'],
-  stacks: ['node --import tsx --test-reporter=spec test/stacks/main.mjs'],
+  'soak:jobs': ['node --import tsx test/rigs/soak-jobs/main.ts'],
+  parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/rigs/parity/main.mjs'],
+  stacks: ['node --import tsx --test-reporter=spec test/rigs/stacks/main.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
   'record:semantics': ['npx tsx --tsconfig test/tsconfig.json test/semantics/record.ts'],
   release: ['node scripts/release.mjs'],
-  'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
-  drill: [`${ISOLATED} test/drill/main.ts`],
-  'drill:checkouts': ['npx tsx --tsconfig test/tsconfig.json test/drill/checkouts.ts'],
-  'drill:bad-release': ['npx tsx --tsconfig test/tsconfig.json test/drill/bad-release.ts'],
-  'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/drill/disk.ts'],
-  'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
-  'drill:overload': ['npx tsx --tsconfig test/tsconfig.json test/drill/overload.ts'],
-  'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/drill/transfers.ts'],
+  'release:test': ['node --import tsx --test-reporter=spec test/rigs/publish/main.mjs'],
+  drill: [`${ISOLATED} test/rigs/drills/main.ts`],
+  'drill:checkouts': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/checkouts.ts'],
+  'drill:bad-release': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/bad-release.ts'],
+  'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/disk.ts'],
+  'drill:grow': [`${ISOLATED} test/rigs/drills/grow.ts`],
+  'drill:overload': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/overload.ts'],
+  'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/transfers.ts'],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);
@@ -61,7 +61,7 @@ for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
   if (!isInstalled(join(ROOT, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
 }
 if (name === 'parity')
-  run('cd test/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
+  run('cd test/rigs/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest.map(quote)].join(' '));
 

@@ -1,10 +1,10 @@
 /**
- * `npm run swarm -- --minutes 30 [--seed FIRST] [--workers 1]`: runs seed after seed of `test/swarm`. Prints
+ * `npm run swarm -- --minutes 30 [--seed FIRST] [--workers 1]`: runs seed after seed of `test/rigs/swarm`. Prints
  * each violation at once and continues, the totals every minute, and the overlaps of the features at the end.
  * Each worker is a separate process; a worker that crashes or hangs counts as a violation.
  *
  * `npm run swarm -- --seed 7 [--trace 'fault|warn']` runs one seed, and prints the events of these kinds.
- * `--focus 'messages splits kill'` narrows the draws of both forms: see `test/swarm/draws.ts`.
+ * `--focus 'messages splits kill'` narrows the draws of both forms: see `test/rigs/swarm/draws.ts`.
  */
 import { SimulationTotals, summarize } from '@decoraft/cli';
 import { describeEvent } from 'decoraft/internal/testing';
@@ -12,10 +12,10 @@ import { fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { FEATURES } from '../test/swarm/features/index.ts';
-import { NODE_FLAGS } from '../test/swarm/node-flags.ts';
-import { Overlaps } from '../test/swarm/overlaps.ts';
-import { Swarm } from '../test/swarm/swarm.ts';
+import { FEATURES } from '../test/rigs/swarm/features/index.ts';
+import { NODE_FLAGS } from '../test/rigs/swarm/node-flags.ts';
+import { Overlaps } from '../test/rigs/swarm/overlaps.ts';
+import { Swarm } from '../test/rigs/swarm/swarm.ts';
 
 const MINUTE_MS = 60_000;
 /** A run takes seconds; one that exceeds this limit has hung. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Project } from '../../test/releases/project.js';
+import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
 

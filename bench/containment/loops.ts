@@ -4,7 +4,7 @@
  */
 import { callGuard } from 'decoraft/internal/base';
 import { compileFunction } from 'node:vm';
-import { release } from '../../test/releases/released-function.js';
+import { release } from '../../test/project/released-function.js';
 
 const PAIRS = 31;
 const ROUNDS = 5_000_000;

@@ -12,7 +12,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ProcessCluster } from '../../test/support/process-cluster.js';
-import { call as getCaller } from '../../test/swarm/feature.js';
+import { call as getCaller } from '../../test/rigs/swarm/feature.js';
 import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 import { rounded } from '../support/rounded.js';
 

@@ -1,8 +1,8 @@
 /** A node of `main.ts`, with default quotas. Its secret comes from the environment. */
 import { Counter, ReplicatedMap } from '@decoraft/collections';
 import { entities, startNode } from 'decoraft/server';
-import { Profiles } from '../../test/security/generated/operations.js';
-import { Hoard, Pile } from '../../test/security/hoard.js';
+import { Profiles } from '../../test/rpc/security/generated/operations.js';
+import { Hoard, Pile } from '../../test/rpc/security/hoard.js';
 
 process.env['NODE_ENV'] ??= 'production';
 process.env['DECORAFT_TEST_UNRELEASED'] = 'true';

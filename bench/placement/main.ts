@@ -12,7 +12,7 @@ import { type Cluster, connect } from 'decoraft/client';
 import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import { RoomClient } from '../../test/entities/generated/room.client.js';
+import { RoomClient } from '../../test/state-machine/entities/generated/room.client.js';
 import { freePeers, NodeProcess, until } from '../../test/support/node-process.js';
 import { NoteClient } from '../state/generated/note.client.js';
 import { callEach } from '../state/rig.js';

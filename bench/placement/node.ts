@@ -2,7 +2,7 @@
 import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
-import { Room } from '../../test/entities/generated/operations.js';
+import { Room } from '../../test/state-machine/entities/generated/operations.js';
 import { Note } from '../state/generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runInNewContext, runInThisContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { PATIENT, SecureCluster } from '../security/secure-cluster.js';
+import { PATIENT, SecureCluster } from '../rpc/security/secure-cluster.js';
 import { documentedFiles } from '../support/documentation.js';
 import { compileSamples, listSamples } from './printed-samples.js';
 
@@ -31,7 +31,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
     'are selected from hundreds of groups by a mapping',
   ],
   "operations/erase.md: import { ClusterAdmin } from 'decoraft/server';": [
-    '../erasure/erase.slow.test.ts',
+    '../state-machine/erasure/erase.slow.test.ts',
     'a backend erases entities and runs',
   ],
   'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],

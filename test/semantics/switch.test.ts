@@ -3,10 +3,10 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { createCall, GroupLog } from '../split/group-log.js';
+import { createCall, GroupLog } from '../state-machine/split/group-log.js';
 import { listVersions } from '../support/releases.js';
-import { createFlow, defineFlow } from '../workflows/flows.js';
-import { Flow, type Gateway } from '../workflows/generated/operations.js';
+import { createFlow, defineFlow } from '../state-machine/workflows/flows.js';
+import { Flow, type Gateway } from '../state-machine/workflows/generated/operations.js';
 import { addVersion, CURRENT, NEXT } from './next-version.js';
 
 const FLOWS = machineId('flows');

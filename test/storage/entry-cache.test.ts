@@ -2,9 +2,9 @@ import { getStatistics } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { Board } from '../commands/message-limits/board.machine.js';
-import { BoardClient } from '../commands/message-limits/generated/board.client.js';
-import '../commands/message-limits/generated/operations.js';
+import { Board } from '../state-machine/commands/message-limits/board.machine.js';
+import { BoardClient } from '../state-machine/commands/message-limits/generated/board.client.js';
+import '../state-machine/commands/message-limits/generated/operations.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];

@@ -4,8 +4,8 @@ import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import type { NodeDescription } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { Room } from '../entities/generated/operations.js';
-import { RoomClient } from '../entities/generated/room.client.js';
+import { Room } from '../state-machine/entities/generated/operations.js';
+import { RoomClient } from '../state-machine/entities/generated/room.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const machines = () => ({ rooms: entities(Room) });

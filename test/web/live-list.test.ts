@@ -3,14 +3,14 @@ import type { StateMachine } from 'decoraft';
 import { type Cluster, Secret } from 'decoraft/client';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
-import { Order } from '../indexes/generated/operations.js';
-import { OrderClient } from '../indexes/generated/order.client.js';
-import type { Status } from '../indexes/order.machine.js';
-import { Inverted, Ranked, ScoreClient } from '../indexes/scores.js';
+import { Order } from '../state-machine/indexes/generated/operations.js';
+import { OrderClient } from '../state-machine/indexes/generated/order.client.js';
+import type { Status } from '../state-machine/indexes/order.machine.js';
+import { Inverted, Ranked, ScoreClient } from '../state-machine/indexes/scores.js';
 import { type RenderedHook, renderHook } from '../support/render-hook.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
-import { BoardClient } from '../tables/generated/board.client.js';
-import { Board } from '../tables/generated/operations.js';
+import { BoardClient } from '../state-machine/tables/generated/board.client.js';
+import { Board } from '../state-machine/tables/generated/operations.js';
 
 type List<Props = never> = RenderedHook<Props, LiveListState<{ readonly key: unknown }>>;
 

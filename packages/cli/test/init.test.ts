@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { PLATFORMS } from '../../../test/drill/platforms.js';
+import { PLATFORMS } from '../../../test/rigs/drills/platforms.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [

@@ -9,7 +9,7 @@ import { Workspace } from '../../../packages/cli/test/command.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
 import { useProductionMode } from '../../support/production.js';
-import { bundleProgram, getBundlePath } from '../../upgrades/rolling-upgrade/upgraded-node.js';
+import { bundleProgram, getBundlePath } from '../../state-machine/upgrades/rolling-upgrade/upgraded-node.js';
 import { addVersion, CURRENT, NEXT } from '../next-version.js';
 import {
   createCode,

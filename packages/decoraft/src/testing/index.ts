@@ -12,7 +12,7 @@
  * - `faults/`, `operator.ts`, `maintenance.ts`, `stress.ts`: faults, operations and extreme calls.
  *   `progress.ts` checks liveness. `placed-group.ts` keeps a placed group moving, and checks its moves.
  * - `built-in-checks.ts`, `checkers/`: the guarantees.
- * - `extension.ts`: the seam for `test/swarm` in the repository.
+ * - `extension.ts`: the seam for `test/rigs/swarm` in the repository.
  *
  * `test-machine.ts` stands alone: it runs one machine without a cluster, for unit tests.
  *

@@ -1,0 +1,267 @@
+/** A call that is stopped within a library must not change what later calls calculate. */
+import type { StateMachine } from 'decoraft';
+import { REFLECTION_SERVICE, ReflectionClient } from 'decoraft/client';
+import { callGuard, detectFault, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { Replica } from 'decoraft/internal/state-machine';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { buildProgram, createLibrary, deploy, type Program } from '../../project/deployment.js';
+import { Project } from '../../project/project.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
+
+const MONEY = createLibrary(
+  'money',
+  `let scale = 100;
+const round = (amount) => Math.round(amount * scale) / scale;
+const descend = (depth) => (depth > 0 ? descend(depth - 1) + 1 : 0);
+function inWholeUnits(work) {
+  const usual = scale;
+  scale = 1;
+  const result = work();
+  scale = usual;
+  return result;
+}
+export const calculate = (depth) => inWholeUnits(() => descend(depth));
+export const describe = (value) => inWholeUnits(() => Object.prototype.toString.call(value));
+export class Money {
+  constructor(amount) { this.amount = amount; }
+  round() { return round(this.amount); }
+}
+export const ROUNDED = { '~standard': { version: 1, vendor: 'money', validate: (value) => ({ value: round(value) }) } };`,
+  `export function calculate(depth: number): number;
+export function describe(value: unknown): string;
+export class Money { constructor(amount: number); amount: number; round(): number; }
+export const ROUNDED: { '~standard': { version: 1; vendor: string; validate(value: unknown): { value: number } } };`,
+);
+
+const MACHINES = `import { cmd, derived, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
+import { calculate, describe, Money, ROUNDED } from 'money';
+
+export class Bill extends StateMachine {
+  amount = 0;
+  private notes = new Map<string, string>();
+  @sub onSet = event<() => number>();
+  @cmd set(amount: number, depth: number): number {
+    calculate(depth);
+    this.keep(this.#round(amount));
+    this.onSet().notify(amount);
+    return this.read(0);
+  }
+  @cmd({ input: [ROUNDED] }) parse(amount: number): number { return amount; }
+  @cmd abort(): number { return this.abortQuery(); }
+  @qry abortQuery(): number { describe(this.notes); return this.read(0); }
+  @qry read(depth: number): number {
+    calculate(depth);
+    const money = this.getMoney();
+    return money instanceof Money ? money.round() : -1;
+  }
+  protected keep(amount: number): void { this.amount = amount; }
+  protected getMoney(): Money { return new Money(this.amount); }
+  #round(amount: number): number { return new Money(amount).round(); }
+}
+
+export class Derived extends Bill {
+  @derived private money = new Money(0);
+  override restored(): void { this.money = new Money(this.amount); }
+  protected override keep(amount: number): void { this.amount = amount; this.restored(); }
+  protected override getMoney(): Money { return this.money; }
+}
+
+export class Saved extends Bill {
+  private money = new Money(0);
+  override snapshot(): number { return this.money.round(); }
+  override restore(amount: number): void { this.keep(amount); }
+  protected override keep(amount: number): void { this.money = new Money(amount); }
+  protected override getMoney(): Money { return this.money; }
+}
+
+export class Payment extends Workflow {
+  @workflow *run(amount: number, depth: number): Steps<number> {
+    const money = new Money(amount);
+    yield* this.sleep(depth > 0 ? 30_000 : 40_000);
+    calculate(depth);
+    return money.round();
+  }
+}`;
+
+const PROGRAM = `import { entities } from 'decoraft/server';
+import { BillClient } from './src/generated/bill.client.js';
+import { PaymentClient } from './src/generated/payment.client.js';
+import { Bill, Derived, Payment, Saved } from './src/generated/operations.js';
+export const createMachines = () => ({
+  plain: new Bill(), derived: new Derived(), saved: new Saved(),
+  'plain-entities': entities(Bill), 'derived-entities': entities(Derived), 'saved-entities': entities(Saved),
+  payments: entities(Payment),
+});
+export const open = (cluster) => ({
+  getBill: (name, key) => name.endsWith('entities') ? BillClient.entities(cluster, name).get(key) : new BillClient(cluster, name),
+  getPayment: (id) => PaymentClient.entities(cluster, 'payments').get(id),
+});`;
+
+interface Clients {
+  getBill(
+    name: string,
+    key: string,
+  ): {
+    set(amount: number, depth: number): Promise<number>;
+    parse(amount: number): Promise<number>;
+    read(depth: number): Promise<number>;
+    abort(): Promise<number>;
+    readonly live: { read(depth: number): AsyncIterable<number>; abortQuery(): AsyncIterable<number> };
+  };
+  getPayment(id: string): {
+    start(amount: number, depth: number): Promise<void>;
+    result(): Promise<number>;
+    status(): Promise<{ state: string }>;
+  };
+}
+
+const TOO_DEEP = 1e6;
+/** Only the first try of a call lacks the stack for this depth. */
+const NEEDS_SECOND_TRY = 100;
+const STOPPED = { code: 'ResourceExhausted' };
+
+/** Tries a stopped call again, as the real sandbox does after a pause of its process. */
+const SANDBOX: Sandbox = {
+  records: [],
+  keep() {},
+  setTerms() {},
+  run(_run, body) {
+    const first = detectFault(() => {
+      callGuard.maxDepth = NEEDS_SECOND_TRY / 2;
+      return body();
+    }, NEVER_INTERRUPTS);
+    return first.kind === 'fault' ? detectFault(body, NEVER_INTERRUPTS) : first;
+  },
+};
+
+let project: Project;
+let program: Program<Clients>;
+
+beforeAll(async () => {
+  vi.stubEnv('NODE_ENV', 'production');
+  project = new Project({ ...MONEY, 'src/bill.machine.ts': MACHINES, 'program.ts': PROGRAM });
+  program = await buildProgram(project, 'first');
+});
+
+afterAll(() => {
+  vi.unstubAllEnvs();
+  project.remove();
+});
+
+describe.each(['plain', 'derived', 'saved', 'plain-entities', 'derived-entities', 'saved-entities'])(
+  'the machine %s',
+  (name) => {
+    async function startWithBills() {
+      const { clients, cluster } = await start();
+      const ada = clients.getBill(name, 'ada');
+      await cluster.during(ada.set(24.98, 0));
+      await cluster.during(ada.parse(1));
+      return { ada, cluster, mallory: clients.getBill(name, 'mallory') };
+    }
+
+    it.each(['query', 'live query', 'command'] as const)(
+      'calculates as before after a stopped %s',
+      async (kind) => {
+        const { ada, cluster, mallory } = await startWithBills();
+        const amounts = ada.live.read(0)[Symbol.asyncIterator]();
+        await cluster.during(amounts.next());
+        const calls = {
+          query: () => mallory.read(TOO_DEEP),
+          'live query': () => readFirst(mallory.live.read(TOO_DEEP)),
+          command: () => mallory.set(1, TOO_DEEP),
+        };
+        await expect(cluster.during(calls[kind]())).rejects.toMatchObject(STOPPED);
+        expect(await cluster.during(ada.read(0))).toBe(24.98);
+        expect(await cluster.during(ada.parse(1.25))).toBe(1.25);
+        expect(await cluster.during(ada.set(7.25, 0))).toBe(7.25);
+        expect(await cluster.during(amounts.next())).toMatchObject({ value: 7.25 });
+      },
+    );
+
+    it('has the same operations for tools after a stopped call', async () => {
+      const { ada, cluster, mallory } = await startWithBills();
+      const reflection = new ReflectionClient(await cluster.connect(), REFLECTION_SERVICE);
+      const before = await cluster.during(reflection.describe(name));
+      await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+      await cluster.during(ada.read(0));
+      expect(await cluster.during(reflection.describe(name))).toEqual(before);
+    });
+
+    it('gives the second try of a call fresh code', async () => {
+      const { ada, cluster } = await startWithBills();
+      expect(await cluster.during(ada.read(NEEDS_SECOND_TRY))).toBe(24.98);
+      expect(await cluster.during(readFirst(ada.live.read(NEEDS_SECOND_TRY)))).toBe(24.98);
+      expect(await cluster.during(ada.set(7.25, NEEDS_SECOND_TRY))).toBe(7.25);
+    });
+
+    it('starts a call again with fresh code if its undo log ends a library', async () => {
+      const { ada, cluster } = await startWithBills();
+      expect(await cluster.during(ada.abort())).toBe(24.98);
+      expect(await cluster.during(readFirst(ada.live.abortQuery()))).toBe(24.98);
+    });
+
+    it('is not affected by a stopped call in another group of the process', async () => {
+      const { ada, cluster } = await startWithBills();
+      const mallory = (await deploy(cluster, program, 'b')).getBill(name, 'mallory');
+      await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+      expect(await cluster.during(ada.read(0))).toBe(24.98);
+    });
+  },
+);
+
+it('continues the runs of an older release with fresh code after one of them was stopped', async () => {
+  const { clients, cluster } = await start();
+  await cluster.during(clients.getPayment('ada').start(24.98, 0));
+  await cluster.during(clients.getPayment('mallory').start(1, TOO_DEEP));
+  project.replace('src/bill.machine.ts', 'return money.round();', 'return -money.round();');
+  const second = await buildProgram<Clients>(project, 'second');
+  await cluster.during((await deploy(cluster, second)).getPayment('bob').start(1, 0));
+  // After this snapshot, only the two runs need the older release.
+  await cluster.during(cluster.node('a').takeSnapshot());
+  const upgraded = await deploy(cluster, second);
+  expect(await cluster.during(upgraded.getPayment('ada').result())).toBe(24.98);
+  expect(await cluster.during(upgraded.getPayment('mallory').status())).toMatchObject({ state: 'paused' });
+});
+
+it('moves the state without a copy, and frees discarded code although idle entities have used it', async () => {
+  const { clients, cluster } = await start();
+  const getRunning = (): StateMachine => cluster.node('a').machines.get('plain')!;
+  const notes: unknown = Reflect.get(getRunning(), 'notes');
+  const classes: WeakRef<object>[] = [];
+  for (let round = 0; round < 20; round++) {
+    await cluster.during(clients.getBill('plain-entities', `key ${round}`).set(1, NEEDS_SECOND_TRY));
+    await cluster.during(clients.getBill('plain', '').set(round, 0));
+    classes.push(new WeakRef(getRunning().constructor));
+  }
+  expect(Reflect.get(getRunning(), 'notes')).toBe(notes);
+  await cluster.during(clients.getBill('plain', '').read(0));
+  gc!();
+  // The compiler's caches keep a few.
+  expect(classes.filter((each) => each.deref()).length).toBeLessThan(10);
+});
+
+it('reloadCode() makes a replica restore a snapshot with fresh code', async () => {
+  const { cluster } = await start();
+  const type = cluster.node('a').machines.get('derived')!.constructor as new () => StateMachine;
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  replica.register('derived', new type());
+  Array.from(replica.upgrades.activate(replica.upgrades.createFirstProposal(), 0, 0));
+  const snapshot = replica.snapshot();
+  replica.reloadCode();
+  replica.restore(snapshot);
+  const [machine] = replica.machines.registered();
+  expect(machine!.instance.constructor).not.toBe(type);
+  expect(replica.snapshot()).toEqual(snapshot);
+});
+
+async function start() {
+  const cluster = new VirtualCluster({}, { openSandbox: () => SANDBOX });
+  onTestFinished(() => cluster.close());
+  return { cluster, clients: await deploy(cluster, program) };
+}
+
+async function readFirst(results: AsyncIterable<number>): Promise<number | undefined> {
+  for await (const result of results) return result;
+  return undefined;
+}

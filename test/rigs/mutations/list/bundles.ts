@@ -1,0 +1,39 @@
+import type { Mutation } from '../mutation.js';
+
+const test = 'test/project/same-code.slow.test.ts';
+
+/** The choice of the code that runs. */
+export const BUNDLES: readonly Mutation[] = [
+  {
+    name: 'bundles: unreleased code runs from its source',
+    file: 'packages/decoraft/src/project/bundles.ts',
+    find: 'if (draft) return draft;',
+    replace: 'if (draft) return undefined;',
+    test,
+    title: 'the same libraries and limits',
+  },
+  {
+    name: 'bundles: a release runs the entries of another with the same commands',
+    file: 'packages/decoraft/src/protocol/fingerprint.ts',
+    find: 'older[part] !== newer[part]',
+    replace: 'part !== BUNDLE_PART && older[part] !== newer[part]',
+    test,
+    title: 'the helper of a new query',
+  },
+  {
+    name: 'bundles: the setup of a library needs no release',
+    file: 'codegen/src/read/fingerprint/fingerprint-reader.ts',
+    find: ', ...graph.listLibrarySetup().map((node) => [node])',
+    replace: '',
+    test,
+    title: 'the helper of a new query',
+  },
+  {
+    name: 'bundles: a new query does not start the switch',
+    file: 'packages/decoraft/src/host/duties/machine-versions.ts',
+    find: 'if (!isAdded || machines.activations.isHeld)',
+    replace: 'if (true)',
+    test,
+    title: 'a new query works as soon as',
+  },
+];

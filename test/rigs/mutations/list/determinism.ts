@@ -1,0 +1,61 @@
+import type { Mutation } from '../mutation.js';
+
+/** Determinism of replicas: C46 to C50. */
+export const DETERMINISM: readonly Mutation[] = [
+  {
+    name: 'each replica seeds the random numbers of a command itself',
+    test: 'packages/decoraft/test/state-machine/context.test.ts',
+    point: 'C48',
+    focus: 'common',
+    file: 'packages/decoraft/src/state-machine/replica/execution/running-command.ts',
+    find: 'createRandom(position.seed, index, ordinal)',
+    replace: 'createRandom(position.seed, Math.floor(Math.random() * 1e9), ordinal)',
+  },
+  {
+    name: 'the fingerprint is ignored',
+    test: 'test/state-machine/upgrades/releases.test.ts',
+    focus: 'releases',
+    file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
+    find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
+    replace: ';',
+  },
+  {
+    name: 'a command reads the local clock of its replica',
+    test: 'packages/decoraft/test/state-machine/context.test.ts',
+    point: 'C48',
+    focus: 'common',
+    file: 'packages/decoraft/src/state-machine/replica/execution/running-command.ts',
+    find: '    return { index, ordinal, term, time, session,',
+    replace: '    return { index, ordinal, term, time: time && Date.now(), session,',
+  },
+  {
+    name: 'an entry is applied twice after a restart',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    point: 'C46',
+    focus: 'snapshots',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: '    this.#applied = index;\n    this.#started = undefined;\n',
+    replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
+  },
+  {
+    name: 'a release uses the time zone of its process',
+    test: 'test/project/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/prototypes.ts',
+    find: '  (hasMethods ? writeConstructors : write)(replacements);',
+    replace: '',
+  },
+  {
+    name: 'the program keeps the methods of a release',
+    test: 'test/project/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/realm.ts',
+    find: '    switchTo(outerRealm);',
+    replace: '',
+  },
+  {
+    name: 'a pool of random bytes survives its call',
+    test: 'test/project/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/pools.ts',
+    find: 'if (this.#undos.size === 0) return;',
+    replace: 'if (this.#undos.size >= 0) return;',
+  },
+];

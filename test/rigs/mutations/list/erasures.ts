@@ -1,0 +1,95 @@
+import type { Mutation } from '../mutation.js';
+
+const SOURCES = 'packages/decoraft/src';
+const test = 'test/state-machine/erasure/erase.slow.test.ts';
+const OWNERS = 'test/state-machine/erasure/owners.slow.test.ts';
+const TIMERS = 'test/state-machine/erasure/shared-timers.slow.test.ts';
+
+export const ERASURES: readonly Mutation[] = [
+  {
+    name: 'erasure: the rows of an entity stay',
+    test,
+    file: `${SOURCES}/state-machine/features/erasure/feature.ts`,
+    find: 'tables.destroy({ ...store.machine, key });',
+    replace: 'void tables;',
+  },
+  {
+    name: 'erasure: a restore erases the new data of a user who has returned',
+    test,
+    file: `${SOURCES}/replay/erase-again.ts`,
+    find: 'erasures.memory.getTimeMs(fingerprint) < timeMs',
+    replace: 'erasures.memory.getTimeMs(fingerprint) <= timeMs',
+  },
+  {
+    name: 'attribution: ownership passes through a shared entity',
+    focus: 'owners',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/replica/timers/attribution.ts`,
+    find: 'callOwner === declaredOwner ? callOwner : undefined',
+    replace: 'callOwner',
+  },
+  {
+    name: 'attribution: a shared clock keeps its first user',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/replica/timers/attribution.ts`,
+    find: "(isShared && cause === 'timer')",
+    replace: "(isShared && cause === 'erasure')",
+  },
+  {
+    name: 'attribution: each shared entity has its own quotas',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/replica/timers/attribution.ts`,
+    find: 'toSharedAccount(principal.id)',
+    replace: 'toSharedAccount(requester.formatAddress())',
+  },
+  {
+    name: 'attribution: the first round of a shared clock waits for its user',
+    test: TIMERS,
+    file: 'packages/decoraft/src/state-machine/replica/execution/requests.ts',
+    find: 'shortage ? undefined : payer.id',
+    replace: 'undefined',
+  },
+  {
+    name: 'attribution: a step has the rights of its payer',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/features/access/entity-access.ts`,
+    find: 'method, copyPrincipal(user), rules)',
+    replace: 'method, user, rules)',
+  },
+  {
+    name: 'attribution: a message loses its owner between parts',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/split/messages.ts`,
+    find: 'withAttribution(message.principal, attribution)',
+    replace: 'message.principal',
+  },
+  {
+    name: 'erasure: the messages to other users are deleted',
+    focus: 'owners',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/semantics/version-7.ts`,
+    find: 'deletesCausedLetters: false',
+    replace: 'deletesCausedLetters: true',
+  },
+  {
+    name: 'erasure: a response to a cleanup causes another cleanup',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/erasure/feature.ts`,
+    find: ' && !erasure.skipsCleanup',
+    replace: '',
+  },
+  {
+    name: 'erasure: a message of a shared entity leaves its receiver private',
+    test: OWNERS,
+    file: `${SOURCES}/state-machine/features/entities/meter.ts`,
+    find: 'return isOwnData ?',
+    replace: 'return true ?',
+  },
+  {
+    name: 'attribution: starterOnly admits the user who has set a shared timer',
+    test: TIMERS,
+    file: `${SOURCES}/state-machine/features/workflows/workflow.ts`,
+    find: ' && !journal.principal?.followsSharedTimer',
+    replace: '',
+  },
+];

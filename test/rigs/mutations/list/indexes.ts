@@ -1,0 +1,68 @@
+import type { Mutation } from '../mutation.js';
+
+/** A list differs from its entities, or shows too much. */
+export const INDEXES: readonly Mutation[] = [
+  {
+    name: 'indexes: an index responds before it is built',
+    test: 'test/state-machine/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
+    find: 'if (pending === 0) return',
+    replace: 'if (pending >= 0) return',
+  },
+  {
+    name: 'indexes: a page includes entities that have moved',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/index-rows.ts',
+    find: 'if (this.#ownership.holds(this.#machine, entity) && !isOutdated)',
+    replace: 'if (!isOutdated)',
+  },
+  {
+    name: 'indexes: a page continues beyond the end that a part has read',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/protocol/indexes.ts',
+    find: 'compare(position, end) <= 0',
+    replace: "position !== ''",
+  },
+  {
+    name: 'indexes: a bound widens the prefix of a range',
+    test: 'test/state-machine/indexes/lists.test.ts',
+    file: 'packages/decoraft/src/rows/ordered-keys.ts',
+    find: 'row > from ? row : from',
+    replace: 'row',
+  },
+  {
+    name: 'indexes: a live page skips the access rule of its index',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/calls/run-query.ts',
+    find: 'bound.read(args), caller)',
+    replace: 'bound.read(args), undefined)',
+  },
+  {
+    name: 'indexes: a refused command keeps its index entries',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/entities/entity-change.ts',
+    find: 'this.#charge?.verify(',
+    replace: 'entity.header.entries = this.#entries; this.#charge?.verify(',
+  },
+  {
+    name: 'indexes: an entity that a new index cannot cover refuses all commands',
+    test: 'test/state-machine/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
+    find: 'if (stored === undefined || hadValidEntry) throw thrown;',
+    replace: 'if (hadValidEntry !== null) throw thrown;',
+  },
+  {
+    name: 'indexes: a command spoils an entity that a build has not reached',
+    test: 'test/state-machine/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
+    find: 'return isComplete ? stored :',
+    replace: 'return isComplete !== null ? stored :',
+  },
+  {
+    name: 'indexes: a live page fails while its index is built',
+    test: 'test/state-machine/indexes/cluster.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-pages.ts',
+    find: 'if (isBuilding(thrown))',
+    replace: 'if (isBuilding(undefined))',
+  },
+];

@@ -1,0 +1,138 @@
+import type { Mutation } from '../mutation.js';
+
+const MACHINE = 'packages/decoraft/src/state-machine';
+const BUILDS = 'test/state-machine/nested/builds.test.ts';
+const CALLS = 'test/state-machine/nested/calls.test.ts';
+const LIVE = 'test/state-machine/nested/live.test.ts';
+const PROGRAMS = 'test/state-machine/nested/programs.slow.test.ts';
+const RELEASES = 'test/state-machine/nested/releases.test.ts';
+
+export const NESTED_CALLS: readonly Mutation[] = [
+  {
+    name: 'nested calls: a receiver keeps the fields of a failed transaction',
+    test: CALLS,
+    file: `${MACHINE}/replica/calls/attempt.ts`,
+    find: 'if (!change.isSettled) change.fields.rollBack();',
+    replace: 'if (!change.isSettled && change === this.first) change.fields.rollBack();',
+  },
+  {
+    name: 'nested calls: a caught failure commits',
+    test: CALLS,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'if (this.#isDoomed) throw this.#failure;\n      return result;',
+    replace: 'return result;',
+  },
+  {
+    name: 'nested calls: a caller shares objects with its receiver',
+    test: CALLS,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'copyValue(codec, bound.invoke(self, args))',
+    replace: 'bound.invoke(self, args)',
+  },
+  {
+    name: 'nested calls: the access of a receiver is not checked',
+    test: CALLS,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'if (user) features.guard?.checkDelegated(machine, operation, user, this);',
+    replace: '',
+  },
+  {
+    name: 'nested calls: each entity has the whole quota',
+    test: CALLS,
+    file: `${MACHINE}/features/entities/meter.ts`,
+    find: 'totals.entities += Number(!entity.exists);',
+    replace: 'totals.entities = Number(!entity.exists);',
+  },
+  {
+    name: 'nested calls: each call wakes its own copy of an entity',
+    test: CALLS,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'known?.command.machine ?? this.#wake(bound, key);',
+    replace: 'bound.instances.keys!.visit(key).wake();',
+  },
+  {
+    name: 'nested calls: an open snapshot contains later changes',
+    test: PROGRAMS,
+    file: `${MACHINE}/features/entities/entity-visit.ts`,
+    find: 'if (entity.exists && needsOldState) entity.keepState();',
+    replace: '',
+  },
+  {
+    name: 'nested calls: the determinism check changes receivers twice',
+    test: PROGRAMS,
+    file: `${MACHINE}/replica/calls/transaction.ts`,
+    find: 'changes.length === 1 && !hasFailedLate',
+    replace: '!hasFailedLate',
+  },
+  {
+    name: 'nested calls: a live join misses the entities that it has read',
+    test: LIVE,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'live.observeEntity(machine);',
+    replace: 'machine;',
+  },
+  {
+    name: 'nested calls: users share a join that has passed an access rule',
+    test: LIVE,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'if (caller) caller.wasRead = true;',
+    replace: '',
+  },
+  {
+    name: 'nested calls: a caller runs against other types',
+    test: RELEASES,
+    file: `${MACHINE}/replica/calls/receivers.ts`,
+    find: 'if (broken)',
+    replace: 'if (broken && !broken)',
+  },
+  {
+    name: 'nested calls: a timer fails while its receiver is not ready',
+    test: RELEASES,
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'obstacles.transientError ??= DecoraftError.from(reason);',
+    replace: 'void 0;',
+  },
+  {
+    name: 'nested calls: a split group takes a class that needs one group',
+    test: RELEASES,
+    file: `${MACHINE}/replica/upgrades.ts`,
+    find: "if (misfit) throw new DecoraftError('InvalidArgument', misfit);",
+    replace: '',
+  },
+  {
+    name: 'nested calls: only the first entity is checked for unique keys',
+    test: 'test/state-machine/indexes/constraints.test.ts',
+    file: `${MACHINE}/features/entities/entity-change.ts`,
+    find: 'indexer.assertUnique(entries, ',
+    replace: 'indexer.assertUnique(entries.slice(0, 1), ',
+  },
+  {
+    name: 'nested calls: a timer misses the end of a build',
+    test: BUILDS,
+    file: `${MACHINE}/replica/messages/capacity.ts`,
+    find: 'dependsOnOthers && isBuildingIndexes(core)',
+    replace: 'false',
+  },
+  {
+    name: 'nested calls: a rule refuses all users during a build',
+    test: BUILDS,
+    file: `${MACHINE}/features/access/entity-access.ts`,
+    find: 'if (isBuilding(thrown)) throw thrown;',
+    replace: '',
+  },
+  {
+    name: 'nested calls: a live join fails during a build',
+    test: BUILDS,
+    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    find: 'else if (isBuilding(thrown)) watch.store.markStale();',
+    replace: '',
+  },
+  {
+    name: 'nested calls: a receiver switches without its rolled-back caller',
+    focus: 'savers',
+    test: RELEASES,
+    file: `${MACHINE}/replica/upgrades.ts`,
+    find: 'this.#assertFitsRollbacks(table, switching);',
+    replace: '',
+  },
+];

@@ -1,0 +1,61 @@
+import type { Mutation } from '../mutation.js';
+
+const SOURCE = 'packages/decoraft/src/state-machine';
+const test = 'test/state-machine/upgrades/rollback.slow.test.ts';
+
+/** Switches back to an earlier release. */
+export const ROLLBACKS: readonly Mutation[] = [
+  {
+    name: 'after a rollback, the newer class resets its new field',
+    test,
+    file: `${SOURCE}/replica/machines/versioned-machine.ts`,
+    find: '(field) => ignoredFields.includes(field)',
+    replace: '() => false',
+  },
+  {
+    name: 'after a rollback, the group returns to the bad release',
+    test,
+    file: `${SOURCE}/replica/machines/release-history.ts`,
+    find: 'id === code?.id && release === code.release',
+    replace: 'false',
+  },
+  {
+    name: 'after a rollback, a message of the bad release blocks its queue',
+    test,
+    file: `${SOURCE}/features/split/messages.ts`,
+    find: 'mayBeOlder && !isWithdrawn &&',
+    replace: 'mayBeOlder &&',
+  },
+  {
+    name: 'a rollback separates a caller from its receiver',
+    focus: 'savers',
+    test: 'test/state-machine/nested/releases.test.ts',
+    file: `${SOURCE}/features/rollback/plan.ts`,
+    find: 'switches.map((planned) => refuseBrokenLinks(planned, tables))',
+    replace: 'switches',
+  },
+  {
+    name: 'a candidate runs its own timer and the retry',
+    file: 'packages/decoraft/src/state-machine/features/repair/candidate.ts',
+    find: 'args && !isStrayRetry',
+    replace: 'args',
+    test: 'test/state-machine/repair/candidate.test.ts',
+    title: 'does not make the candidate run it twice',
+  },
+  {
+    name: 'a repair replaces a state that its plan has not shown',
+    file: 'packages/decoraft/src/host/services/repair-service.ts',
+    find: 'if (refusal) return refusal;',
+    replace: '',
+    test: 'test/state-machine/repair/command-line.slow.test.ts',
+    title: 'lists the victims',
+  },
+  {
+    name: 'a repair ignores an intervention',
+    file: 'packages/cli/src/history/repair/group-repair.ts',
+    find: 'if (doubtIndex === undefined) return undefined;',
+    replace: 'if (doubtIndex !== -1) return undefined;',
+    test: 'test/state-machine/repair/command-line.slow.test.ts',
+    title: 'lists the victims',
+  },
+];

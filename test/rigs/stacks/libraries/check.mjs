@@ -1,0 +1,183 @@
+/**
+ * Real libraries in commands, on three processes that differ in time zone, locale and version of Node.js. After
+ * each kind of trouble, every replica must have exactly the acknowledged results.
+ */
+import { connect } from 'decoraft/client';
+import { operationId } from 'decoraft/internal/protocol';
+import { createSecret } from 'decoraft/server';
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { quote, ROOT } from '../../../../scripts/workspace.mjs';
+import { freePeers, until } from '../../../support/node-process.js';
+import { createReader } from '../reader.mjs';
+
+const LIMIT_MS = 120_000;
+const LIBRARIES = 'big.js decimal.js dayjs date-fns luxon lodash zod nanoid uuid';
+const COMPUTERS = [
+  { version: 20, env: { TZ: 'America/New_York', LC_ALL: 'de_DE.UTF-8' } },
+  { version: 22, env: { TZ: 'Asia/Kathmandu', LC_ALL: 'ar_EG.UTF-8' } },
+  { version: 24, env: { TZ: 'Pacific/Chatham', LC_ALL: 'tr_TR.UTF-8' } },
+];
+const KNOWN = {
+  share: '24.98',
+  square: '1425.7157142857142858',
+  day: '2030-03-10T00:00:00+00:00',
+  week: '2030-03-10 +00:00',
+  reminder: '2030-03-11T23:30:00.000Z',
+  month: 'March 10, 2030',
+  tokyo: '2030-03-10T11:30:00.000+09:00',
+  ordered: '2030-03-10T02:30:00.000Z',
+  lags: [0, 0, 0],
+};
+const PROGRAM = `import { entities, startNode } from 'decoraft/server';
+import { Invoices } from './generated/operations.js';
+await startNode({ machines: { invoices: entities(Invoices) } });`;
+
+const reader = await createReader();
+const peers = await freePeers(['a', 'b', 'c']);
+const secret = createSecret();
+const nodes = Object.entries(peers).map(([id, address], at) => ({ id, address, computer: COMPUTERS[at] }));
+const acknowledged = [];
+const programs = [];
+const clients = [];
+after(() => Promise.all(clients.map((client) => client.close())));
+
+void test('the generator releases a machine with the libraries', async () => {
+  await reader.run('npm run create -- ../invoices');
+  await reader.run('cd ../invoices');
+  await reader.run(`npm install ${LIBRARIES} @types/big.js @types/luxon @types/lodash`);
+  await reader.run('rm -rf src decoraft.lock.json .env');
+  reader.save('src/invoices.machine.ts', readFileSync(join(import.meta.dirname, 'invoices.machine.ts.txt')));
+  reader.save('src/node.ts', PROGRAM);
+  await reader.run('npx decoraft release');
+});
+
+void test('three different computers store the same results', async () => {
+  await Promise.all(nodes.map((node) => start(node)));
+  await addAndCompare(nodes);
+});
+
+for (const library of ['big.js', 'decimal.js']) {
+  void test(`a query that is stopped within ${library} leaves no trace`, async () => {
+    for (const node of nodes) {
+      const stopped = query(await open([node]), 'ponder', `${library} on ${node.id}`, library);
+      await assert.rejects(stopped, { code: 'ResourceExhausted' });
+      await addAndCompare(nodes);
+    }
+  });
+
+  void test(`a command that is stopped within ${library} leaves no trace`, async () => {
+    await assert.rejects(command(await open(nodes), 'hang', library, library), { code: 'ResourceExhausted' });
+    await addAndCompare(nodes);
+  });
+}
+
+for (const signal of ['SIGKILL', 'SIGTERM']) {
+  void test(`after ${signal}, each node continues on another computer`, async () => {
+    for (const node of nodes) {
+      const others = nodes.filter((other) => other !== node);
+      await Promise.all([node.program.kill(signal), addAndCompare(others)]);
+      node.computer = COMPUTERS[(COMPUTERS.indexOf(node.computer) + 1) % COMPUTERS.length];
+      await start(node);
+      await addAndCompare(nodes);
+    }
+  });
+}
+
+void test('a restore in a fourth zone has all results', async () => {
+  // The leader uploads the rest of its log when it stops.
+  const { leader } = await (await open(nodes)).info();
+  await nodes.find(({ id }) => id === leader).program.kill('SIGTERM');
+  await Promise.all(nodes.map(({ program }) => program.kill('SIGTERM')));
+  const [node] = nodes;
+  const target = `--to restored --id ${node.id} --address ${node.address}`;
+  await reader.run(`npx decoraft restore backup --app src/node.ts ${target}`, {
+    TZ: 'America/St_Johns',
+    LC_ALL: 'th_TH.UTF-8',
+  });
+  await start(node, {
+    DECORAFT_DATA: 'restored',
+    DECORAFT_PEERS: `${node.id}=${node.address}`,
+    DECORAFT_BACKUP: undefined,
+  });
+  await addAndCompare([node]);
+});
+
+void test('no ID has repeated, and no replica had to be healed', (context) => {
+  const ids = acknowledged.flatMap((line) => JSON.parse(line).ids);
+  assert.ok(ids.length > 0);
+  assert.equal(new Set(ids).size, ids.length);
+  for (const { output } of programs) assert.doesNotMatch(output, /diverge/i);
+  context.diagnostic(`${acknowledged.length} acknowledged results, ${programs.length} processes`);
+});
+
+/** Adds invoices, with rejected commands in between. Then reads the copy of each node. */
+async function addAndCompare(running) {
+  const cluster = await open(running);
+  for (let count = 0; count < 10; count++) {
+    await assert.rejects(command(cluster, 'reject', 'ada'), { code: 'CommandRejected' });
+    const line = await command(cluster, 'add', 'ada', '99.90', new Date(Date.UTC(2030, 2, 10, 2 * count)));
+    acknowledged.push(line);
+    assert.deepEqual(JSON.parse(line).known, KNOWN);
+  }
+  await cluster.close();
+  for (const node of running) {
+    const client = await open([node]);
+    const readAll = async () => {
+      const copy = await query(client, 'read', 'ada');
+      return copy.lines.length >= acknowledged.length && copy;
+    };
+    const { engine, lines } = await until(`node ${node.id} has all results`, readAll, LIMIT_MS);
+    assert.ok(engine.startsWith(`v${node.computer.version}.`), `${engine} has answered for node ${node.id}`);
+    assert.deepEqual(lines, acknowledged);
+    await client.close();
+  }
+}
+
+async function start(node, env) {
+  const { address, computer, id } = node;
+  node.program = reader.start(`exec ${quote(findNode(computer.version))} --import=tsx src/node.ts`, {
+    ...computer.env,
+    NODE_ENV: 'production',
+    DECORAFT_SECRET: secret,
+    DECORAFT_ID: id,
+    DECORAFT_PEERS: nodes.map((each) => `${each.id}=${each.address}`).join(),
+    DECORAFT_DATA: `data/${id}`,
+    DECORAFT_BACKUP: `file://${reader.cwd}/backup`,
+    ...env,
+  });
+  programs.push(node.program);
+  const isReady = async () => (await fetch(`http://${address}/readyz`).catch(() => undefined))?.ok;
+  await until(`node ${id} is ready`, isReady, LIMIT_MS).catch(() => assert.fail(node.program.output));
+}
+
+/** Installs a version of Node.js from conda-forge, unless an earlier run has. */
+function findNode(version) {
+  const prefix = join(ROOT, `node_modules/.cache/node-${version}`);
+  const flags = ['--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
+  if (!existsSync(join(prefix, 'bin/node')))
+    execFileSync('micromamba', ['create', ...flags, `nodejs=${version}`], { stdio: 'inherit' });
+  return join(prefix, 'bin/node');
+}
+
+async function open(running) {
+  const addresses = running.map(({ address }) => address);
+  const client = await connect(addresses, { secret, connectTimeoutMs: LIMIT_MS, sessionTimeoutMs: LIMIT_MS });
+  clients.push(client);
+  return client;
+}
+
+function command(client, name, ...args) {
+  return client.command(toCall(name, args), { timeoutMs: LIMIT_MS });
+}
+
+function query(client, name, ...args) {
+  return client.query(toCall(name, args), { timeoutMs: LIMIT_MS, consistency: 'local' });
+}
+
+function toCall(name, args) {
+  return { machine: 'invoices', operation: operationId(name), name, args };
+}

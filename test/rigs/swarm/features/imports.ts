@@ -1,0 +1,215 @@
+import { cmd, index, qry, StateMachine, table } from 'decoraft';
+import type { Cluster } from 'decoraft/client';
+import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
+import type { Random } from 'decoraft/internal/base';
+import type { ImportStatus } from 'decoraft/internal/protocol';
+import { defineOperations } from 'decoraft/internal/state-machine';
+import { choose, integerBetween } from 'decoraft/internal/testing';
+import { entities } from 'decoraft/server';
+import { isDeepStrictEqual } from 'node:util';
+import { readAll } from '../../../state-machine/indexes/support.js';
+import { beginImport, importData } from '../../../support/imports.js';
+import { defineMigration, defineRelease } from '../../../support/releases.js';
+import { call, check, type Feature } from '../feature.js';
+
+const MACHINE = 'crates';
+const ROWS = ['r0', 'r1', 'r2', 'r3'];
+const KEYS_PER_CLIENT = 4;
+const MAX_STEPS_PER_ROUND = 3;
+const CRATE = `
+machine Crate
+qry byLabel($range: { after?: string; through?: string; reverse?: boolean; limit: number }): unknown
+cmd write(row: string, text: string): void
+qry read(): unknown
+qry readIndex(): unknown
+`;
+
+interface Contents {
+  label: string;
+  /** The number of the user's commands. No import has this field, so none may change it. */
+  writes: number;
+  readonly rows: Record<string, string>;
+}
+
+/** A command of the user, or an import of fields or of rows. */
+interface Step {
+  readonly kind: 'write' | 'fields' | 'rows';
+  readonly rows: readonly [string, string];
+  readonly text: string;
+  readonly overwrites: boolean;
+}
+
+class Crate extends StateMachine {
+  private label = '';
+  private writes = 0;
+  private rows = table<string, string, 'text'>({ indexes: { text: (text) => text } });
+
+  @index byLabel(): { key: string } {
+    return { key: this.label };
+  }
+
+  @cmd write(row: string, text: string): void {
+    this.label = text;
+    this.writes += 1;
+    this.rows.set(row, text);
+  }
+
+  @qry read(): Contents {
+    const rows = ROWS.filter((row) => this.rows.has(row)).map((row) => [row, this.rows.get(row)!] as const);
+    return { label: this.label, writes: this.writes, rows: Object.fromEntries(rows) };
+  }
+
+  @qry readIndex(): unknown {
+    const indexed = this.rows.index('text').range({ limit: 99 });
+    return indexed.map(({ indexKey, key }) => `${key},${String(indexKey)}`).toSorted();
+  }
+}
+
+const FIELDS = { label: 'string', writes: 'number', rows: '{ $table: Map<string, string> }' };
+defineRelease(defineOperations(Crate, CRATE, { state: { fields: FIELDS } }));
+
+/** The feature `upgrades` deploys this version, so imports also meet crates that await their migration. */
+export class MigratedCrate extends Crate {
+  override migrate({ label }: Contents): object {
+    return { label };
+  }
+}
+defineMigration(MigratedCrate, Crate);
+
+class CrateClient extends MachineClient {
+  protected static override readonly table = CRATE;
+  static readonly indexes?: { readonly byLabel: IndexQuery<{ key: string }> };
+}
+
+/**
+ * Each client sends imports, their repetitions and ordinary commands to its own crates, several at a time. The calls
+ * for one key run in order, so a model predicts each reply and the final contents.
+ */
+export const imports: Feature = {
+  name: 'imports',
+  needs: ['entities'],
+  create({ count, note }) {
+    const audited = new Map<string, Contents>();
+    return {
+      machines: { [MACHINE]: () => entities(Crate) },
+      use({ client, name, random }) {
+        const model = new Map<string, Contents>();
+        let keyCount = 0;
+        const createKey = (): string => `${name}-${keyCount++}`;
+        const keys = Array.from({ length: KEYS_PER_CLIENT }, createKey);
+        let hasBegun = false;
+        async function run(key: string, steps: readonly Step[]): Promise<void> {
+          const replies = await Promise.allSettled(steps.map((step) => send(client, key, step)));
+          for (const [at, reply] of replies.entries()) {
+            if (reply.status === 'rejected') {
+              // The call may still run, so the model cannot predict this crate any more.
+              model.delete(key);
+              keys[keys.indexOf(key)] = createKey();
+              throw reply.reason;
+            }
+            const step = steps[at]!;
+            const statuses = applyStep(model, key, step);
+            checkEqual(
+              'imports-overwrite-on-request',
+              `the reply of ${key} to ${JSON.stringify(step)}`,
+              reply.value,
+              statuses,
+            );
+            for (const status of statuses) count(`${step.kind}-${status}`, key);
+            if (statuses.length > 0) note();
+          }
+        }
+        return {
+          async round() {
+            if (!hasBegun) await beginImport(client, MACHINE);
+            hasBegun = true;
+            const at = integerBetween(random, 0, keys.length - 1);
+            if (random() < 0.15) keys[at] = createKey();
+            await run(keys[at]!, drawSteps(random));
+          },
+          verify() {
+            for (const [key, contents] of model)
+              checkEqual('imports-are-exact', key, audited.get(key), contents);
+          },
+        };
+      },
+      async audit(client) {
+        const crates = CrateClient.entities(client, MACHINE, { consistency: 'linearizable' });
+        const keys: string[] = [];
+        for await (const key of crates.keys()) keys.push(key);
+        await Promise.all(keys.map(async (key) => audited.set(key, await auditCrate(client, key))));
+        const items = await readAll((after) => crates.byLabel({ after, limit: 50 }));
+        const listed = items.map(({ entity, key }) => `${entity}=${key}`).toSorted();
+        const stored = keys.map((key) => `${key}=${audited.get(key)!.label}`).toSorted();
+        checkEqual('imports-are-indexed', 'the index of labels', listed, stored);
+      },
+    };
+  },
+};
+
+function drawSteps(random: Random): readonly Step[] {
+  const steps = Array.from({ length: integerBetween(random, 1, MAX_STEPS_PER_ROUND) }, (): Step => ({
+    kind: choose(random, ['write', 'fields', 'rows'] as const),
+    rows: [choose(random, ROWS), choose(random, ROWS)],
+    text: `t${integerBetween(random, 0, 999)}`,
+    overwrites: random() < 0.4,
+  }));
+  // An operator continues an interrupted import by sending all of it again.
+  return random() < 0.4 ? [...steps, ...steps.filter(({ kind }) => kind !== 'write')] : steps;
+}
+
+async function send(
+  client: Cluster,
+  key: string,
+  { kind, overwrites, rows, text }: Step,
+): Promise<readonly ImportStatus[]> {
+  const target = { machine: MACHINE, key, overwrites };
+  if (kind === 'fields') return importData(client, target, { kind, fields: { label: text } });
+  if (kind === 'rows')
+    return importData(client, target, { kind, field: 'rows', rows: rows.map((row) => [row, text]) });
+  await call(client, MACHINE, key).run('write', rows[0], text);
+  return [];
+}
+
+/** Changes the model, and returns the expected reply. */
+function applyStep(model: Map<string, Contents>, key: string, step: Step): readonly ImportStatus[] {
+  const { kind, rows, text } = step;
+  const before = model.get(key);
+  const contents = before ?? { label: '', writes: 0, rows: {} };
+  model.set(key, contents);
+  if (kind === 'write') {
+    contents.label = text;
+    contents.writes += 1;
+    contents.rows[rows[0]] = text;
+    return [];
+  }
+  if (kind === 'fields') {
+    const status = predictStatus(before?.label, step);
+    if (status !== 'kept') contents.label = text;
+    return [status];
+  }
+  return rows.map((row) => {
+    const status = predictStatus(contents.rows[row], step);
+    if (status !== 'kept') contents.rows[row] = text;
+    return status;
+  });
+}
+
+function predictStatus(stored: string | undefined, { overwrites, text }: Step): ImportStatus {
+  if (stored === undefined) return 'created';
+  if (stored === text) return 'unchanged';
+  return overwrites ? 'replaced' : 'kept';
+}
+
+async function auditCrate(client: Cluster, key: string): Promise<Contents> {
+  const crate = call(client, MACHINE, key);
+  const contents = await crate.read<Contents>('read');
+  const stored = Object.entries(contents.rows).map(String);
+  checkEqual('imports-are-indexed', `the index of ${key}`, await crate.read('readIndex'), stored);
+  return contents;
+}
+
+function checkEqual(fact: string, subject: string, actual: unknown, expected: unknown): void {
+  const finding = `${subject} is ${JSON.stringify(actual)}, not ${JSON.stringify(expected)}`;
+  check(isDeepStrictEqual(actual, expected), fact, finding);
+}

@@ -1,0 +1,89 @@
+import { machineId } from 'decoraft/internal/protocol';
+import { planRollback } from 'decoraft/internal/state-machine';
+import { choose, type Stage } from 'decoraft/internal/testing';
+import { entities } from 'decoraft/server';
+import { BadTill, Till, TippedTill } from '../../../state-machine/upgrades/tills.js';
+import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
+import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+
+const MACHINE = 'counters';
+const KEYS = ['c0', 'c1', 'c2', 'c3'];
+
+/** A release adds a field. The operator rolls it back and forward again, and no sale is lost or counted twice. */
+export const rollbacks: Feature = {
+  name: 'rollbacks',
+  needs: ['entities'],
+  create({ draws, note, random: draw }) {
+    const Next = draws.number('onlyAdds', [0, 1]) ? TippedTill : BadTill;
+    const sales = { begun: 0, acknowledged: 0 };
+    let isPublished = false;
+    function publish({ cluster }: Stage): void {
+      if (!isPublished) cluster.build = { ...cluster.build, [MACHINE]: () => entities(Next) };
+      isPublished = true;
+    }
+    return {
+      machines: { [MACHINE]: () => entities(Till) },
+      use: ({ client, random }) => ({
+        async round() {
+          sales.begun += 1;
+          await call(client, MACHINE, choose(random, KEYS)).run('sell');
+          sales.acknowledged += 1;
+        },
+        async verify() {
+          const stored = sum(
+            await Promise.all(KEYS.map((key) => call(client, MACHINE, key).read('countSales'))),
+          );
+          const isPossible = stored >= sales.acknowledged && stored <= sales.begun;
+          check(
+            isPossible,
+            'rollbacks-lose-nothing',
+            `${stored} sales are stored of ${JSON.stringify(sales)}`,
+          );
+        },
+      }),
+      operate(stage) {
+        const active = listActive(stage);
+        if (active.length === 0) return;
+        publish(stage);
+        maybeUpgradeNode(stage, draw, 0.5);
+        if (active.some(({ rollback }) => rollback)) note();
+        if (draw() < 0.3) switchRelease(stage, draw() < 0.5 ? 'newest' : undefined);
+      },
+      finish(stage) {
+        publish(stage);
+        upgradeAllNodes(stage);
+      },
+      async audit(_client, stage) {
+        const kinds = new Set(listActive(stage).map((definition) => JSON.stringify(definition)));
+        check(
+          kinds.size === 1,
+          'parts-follow-rollbacks',
+          `the replicas run ${kinds.size} different releases`,
+        );
+      },
+    };
+  },
+};
+
+function listActive(stage: Stage) {
+  return listReplicas(stage).flatMap(
+    ({ replica }) => replica.machines.activations.of(machineId(MACHINE))?.activated ?? [],
+  );
+}
+
+function switchRelease(stage: Stage, to: 'newest' | undefined): void {
+  for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
+    if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(MACHINE))) continue;
+    const { definition, step } = planRollback(replica, { machines: [MACHINE], to })[0]!;
+    if (step.from === step.to) continue;
+    const { proposer } = groupStatus.node!;
+    stage.operator.request(stage.cluster.node(id)!, 'rollback', async () =>
+      proposer.proposeOwn({
+        kind: 'agree-machines',
+        onlyFirst: false,
+        machines: [definition],
+        replaces: [step.from],
+      }),
+    );
+  }
+}

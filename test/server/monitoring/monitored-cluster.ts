@@ -1,0 +1,83 @@
+import { type Clock, createDeferred, type Deferred, sleep } from 'decoraft/internal/base';
+import type { Disk } from 'decoraft/internal/storage';
+import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
+import { durableStorage, type Monitor } from 'decoraft/parts';
+import type { HostSettings } from 'decoraft/internal/server';
+import { onTestFinished } from 'vitest';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
+
+export const IDS = ['a', 'b', 'c'] as const;
+
+/** A disk that tests slow down, stall and fill. */
+class TroubledDisk {
+  flushMs = 0;
+  freeBytes = 900;
+  /** Whether the node's own gauge also receives {@link freeBytes}. */
+  isGauged = false;
+  readonly files = new SimulatedDisk();
+  #stall: Deferred<void> | undefined;
+
+  stall(): void {
+    this.#stall = createDeferred();
+  }
+
+  resume(): void {
+    this.#stall?.resolve();
+  }
+
+  mount(clock: Clock): Disk {
+    const disk = this.files.forProcess();
+    const open: Disk['open'] = async (path, mode) => {
+      const file = await disk.open(path, mode);
+      return {
+        size: () => file.size(),
+        read: async (target, position) => {
+          await this.#stall?.promise;
+          return file.read(target, position);
+        },
+        write: (bytes, position) => file.write(bytes, position),
+        close: () => file.close(),
+        fdatasync: async () => {
+          if (this.flushMs > 0) await sleep(clock, this.flushMs);
+          await this.#stall?.promise;
+          await file.fdatasync();
+        },
+      };
+    };
+    const usage = { totalBytes: 1_000, logBytes: 1, snapshotBytes: 1 };
+    const measureUsage = async () => ({ ...usage, freeBytes: this.freeBytes });
+    const measureSpace = async () =>
+      this.isGauged ? { totalBytes: 2 ** 30, freeBytes: this.freeBytes } : undefined;
+    return { ...disk, open, measureUsage, measureSpace };
+  }
+}
+
+export type MonitoredCluster = Awaited<ReturnType<typeof startMonitored>>;
+
+/** Starts three nodes in virtual time, with monitors and a client. They are closed after the test. */
+export async function startMonitored(settings: Partial<HostSettings> = {}, options: VirtualOptions = {}) {
+  const disks = new Map<string, TroubledDisk>();
+  const disk = (id: string): TroubledDisk => {
+    const found = disks.get(id) ?? new TroubledDisk();
+    disks.set(id, found);
+    return found;
+  };
+  const cluster = await VirtualCluster.start(settings, {
+    getStorage: (id, clock) =>
+      durableStorage(`/${id}`, { clock, disk: disk(id).mount(clock), segmentBytes: 65_536 }),
+    ...options,
+  });
+  onTestFinished(() => {
+    for (const id of IDS) disk(id).resume();
+    return cluster.close();
+  });
+  const monitor = (id: string): Monitor => cluster.assembled(id).monitor;
+  await cluster.until('all serve', () => IDS.every((id) => cluster.node(id).isServing));
+  const counter = new CounterClient(await cluster.connect(), 'counter');
+  await cluster.during(counter.add(1));
+  await cluster.pass(500);
+  const leader = await cluster.leader();
+  const [follower = '', other = ''] = IDS.filter((id) => id !== leader);
+  return { cluster, counter, disk, monitor, leader, follower, other };
+}

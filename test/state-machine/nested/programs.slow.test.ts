@@ -1,0 +1,175 @@
+/** Random nested programs must match a model, on replicas whose circumstances differ as much as possible. */
+import { createContext, Script } from 'node:vm';
+import {
+  callGuard,
+  concatBytes,
+  detectFault,
+  type Interrupter,
+  NEVER_INTERRUPTS,
+} from 'decoraft/internal/base';
+import { CacheBudget, type Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { seeds } from '../../support/seeds.js';
+import type { Contents, Kind, Step } from './cell.machine.js';
+import { CachedCell, Cell } from './generated/operations.js';
+import { createReplica, SharedLog, toCall } from './support.js';
+
+const KINDS: readonly Kind[] = ['cells', 'cached'];
+const KEYS = ['a', 'b', 'c', 'd', 'e'];
+const PROGRAMS_PER_SEED = 60;
+
+const address = { machine: fc.constantFrom(...KINDS, 'cells'), key: fc.constantFrom(...KEYS) };
+
+function drawSteps(depth: number): fc.Arbitrary<Step[]> {
+  const choices: fc.WeightedArbitrary<Step>[] = [
+    {
+      weight: 24,
+      arbitrary: fc.record({ kind: fc.constantFrom('add', 'toggle', 'row', 'later'), number: fc.nat(5) }),
+    },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('throw', 'destroy', 'freeze') }) },
+    { weight: 4, arbitrary: fc.record({ kind: fc.constant('read'), ...address }) },
+  ];
+  if (depth > 0) {
+    const call = {
+      kind: fc.constant('call' as const),
+      ...address,
+      steps: drawSteps(depth - 1),
+      catches: fc.boolean(),
+    };
+    choices.push({ weight: 12, arbitrary: fc.record(call) });
+  }
+  return fc.array(fc.oneof(...choices), { minLength: 1, maxLength: 4 });
+}
+
+interface ModelCell {
+  sum: number;
+  flags: Set<number>;
+  rows: Set<number>;
+  isDestroyed?: true;
+}
+
+/** Runs each program on a copy of everything. */
+class Model {
+  cells = new Map<string, ModelCell>();
+
+  run(name: string, steps: readonly Step[]): number | 'fails' {
+    const before = structuredClone(this.cells);
+    try {
+      const sum = this.#run(name, steps, []);
+      for (const [each, { isDestroyed }] of this.cells) if (isDestroyed) this.cells.delete(each);
+      return sum;
+    } catch {
+      this.cells = before;
+      return 'fails';
+    }
+  }
+
+  read(name: string): Contents {
+    const { flags = [], rows = new Set(), sum = 0 } = this.cells.get(name) ?? {};
+    return { sum, flags: [...flags], rows: rows.size };
+  }
+
+  #run(name: string, steps: readonly Step[], running: readonly string[]): number {
+    const cell = this.cells.get(name) ?? { sum: 0, flags: new Set(), rows: new Set() };
+    if (running.includes(name) || cell.isDestroyed) throw new Error('refused');
+    this.cells.set(name, cell);
+    for (const step of steps) {
+      if (step.kind === 'add') cell.sum += step.number;
+      if (step.kind === 'toggle' && !cell.flags.delete(step.number)) cell.flags.add(step.number);
+      if (step.kind === 'row') cell.rows.add(step.number);
+      if (step.kind === 'throw') throw new Error('thrown');
+      if (step.kind === 'destroy') cell.isDestroyed = true;
+      if (step.kind === 'read') cell.sum += this.read(`${step.machine}/${step.key}`).flags.length;
+      if (step.kind !== 'call') continue;
+      const sum = this.#run(`${step.machine}/${step.key}`, step.steps, [...running, name]);
+      cell.sum += sum % 7;
+    }
+    return cell.sum;
+  }
+}
+
+const context = createContext();
+const script = new Script('code()');
+
+/** Ends the user's code after a millisecond, at any statement, and without its `finally` blocks. */
+const TERMINATOR: Interrupter = {
+  ...NEVER_INTERRUPTS,
+  enter(code, mayTerminate) {
+    if (!mayTerminate) return code();
+    context['code'] = code;
+    try {
+      return script.runInContext(context, { timeout: 1 });
+    } catch (thrown) {
+      if ((thrown as { code?: string }).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') callGuard.stop();
+      throw thrown;
+    }
+  },
+};
+
+/** Runs a program outside of the log until it is stopped. That must leave no trace. Returns whether it was stopped. */
+function runEndlessly(replica: Replica, machine: Kind, key: string, steps: readonly Step[]): boolean {
+  const { calls, commands, dispatcher } = replica;
+  const { supervisor } = calls;
+  const call = toCall(`${machine}.run`, [key, steps, true]);
+  let wasStopped = false;
+  const runLogged: typeof supervisor.runLogged = (_call, _position, body) => {
+    wasStopped = detectFault(body, TERMINATOR).kind === 'fault';
+    return { kind: 'threw', thrown: new Error('stopped') };
+  };
+  calls.supervisor = { runLocal: supervisor.runLocal.bind(supervisor), runLogged };
+  const invocation = dispatcher.resolve('cmd', call).toInvocation(call.args);
+  expect(() => commands.execute(invocation, commands.createTransaction(commands.nextPosition()))).toThrow(
+    'stopped',
+  );
+  calls.supervisor = supervisor;
+  return wasStopped;
+}
+
+function createCells(cacheBytes?: number, options = {}): Replica {
+  const machines = { cells: entities(Cell), cached: entities(CachedCell) };
+  return createReplica(machines, { cache: new CacheBudget(cacheBytes), ...options });
+}
+
+it('random nested programs match a model on all replicas', { tags: 'sampled' }, () => {
+  let stopCount = 0;
+  for (const seed of seeds(20)) {
+    const nondeterminism: unknown[] = [];
+    const plain = createCells();
+    const restored = createCells();
+    const stopped = createCells();
+    const viewed = createCells();
+    const checked = createCells(undefined, { onNondeterminism: nondeterminism.push.bind(nondeterminism) });
+    const log = new SharedLog([plain, createCells(0), restored, stopped, viewed, checked]);
+    const model = new Model();
+    const programs = fc.sample(fc.record({ ...address, steps: drawSteps(3) }), {
+      seed,
+      numRuns: PROGRAMS_PER_SEED,
+    });
+    for (const [at, { key, machine, steps }] of programs.entries()) {
+      restored.restore(restored.snapshot());
+      stopCount += Number(runEndlessly(stopped, machine, key, steps));
+      // Only now and then, because a hash saves the changed entities, and an open view needs unsaved ones.
+      const view = at % 5 === 4 ? { expected: plain.snapshot(), open: viewed.view() } : undefined;
+      const result = log.call(`${machine}.run`, key, steps);
+      expect(
+        typeof result === 'number' ? result : 'fails',
+        `seed ${seed}, program ${at}: ${String(result)}`,
+      ).toBe(model.run(`${machine}/${key}`, steps));
+      expect(new Set(log.replicas.map(({ digest }) => digest.value)).size).toBe(1);
+      if (!view) continue;
+      expect(concatBytes([...view.open.chunksNow()])).toEqual(view.expected);
+      const others = log.replicas.filter((replica) => replica !== viewed);
+      expect(new Set(others.map((replica) => replica.stateHash())).size).toBe(1);
+    }
+    for (const machine of KINDS) {
+      const expected = KEYS.map((key) => model.read(`${machine}/${key}`));
+      expect(KEYS.map((key) => log.query(`${machine}.contents`, key))).toEqual(expected);
+      const count = expected.filter(({ flags }) => flags.includes(1)).length;
+      expect(log.query(`${machine}.byFlag`, { prefix: 1, limit: 1, count: true })).toMatchObject({ count });
+    }
+    expect(nondeterminism).toEqual([]);
+  }
+  expect(stopCount).toBeGreaterThan(PROGRAMS_PER_SEED / 2);
+});

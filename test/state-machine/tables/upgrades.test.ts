@@ -1,0 +1,292 @@
+import { table } from 'decoraft';
+import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { describe, expect, it } from 'vitest';
+import { defineMigration, defineRelease } from '../../support/releases.js';
+import { define, Scripted, TableLog } from './table-log.js';
+
+class InHeap extends Scripted {
+  prices = new Map<number, number>();
+}
+
+class OnDisk extends Scripted {
+  prices = table<number, number, 'price'>({ indexes: { price: (price) => price } });
+
+  override migrate({ prices }: InHeap): object {
+    return { prices };
+  }
+
+  /** Makes an entity continue as a copy after each change. */
+  override restored(): void {}
+}
+
+class Indexed extends Scripted {
+  prices = table<number, number, 'price' | 'falling'>({
+    indexes: { price: (price) => price, falling: (price) => -price },
+  });
+
+  override sessionEnded(): void {
+    this.prices.delete(findHighest(this));
+  }
+}
+
+/** Cannot migrate a negative price. */
+class InCents extends Scripted {
+  static override readonly migrateRows = {
+    cents: (price: number) => (price < 0 ? Symbol('odd') : 100 * price),
+  };
+
+  cents = table<number, number, 'price'>({ indexes: { price: (price) => price } });
+
+  override migrate(): object {
+    return {};
+  }
+}
+
+class Repaired extends InCents {
+  static override readonly migrateRows = { cents: (price: number) => 100 * price };
+}
+
+class Unique extends Scripted {
+  prices = table<number, number, 'once'>({ indexes: { once: { key: (price) => price, unique: true } } });
+}
+
+class Emptied extends Scripted {
+  prices = table<number, number>();
+}
+
+define(InHeap);
+defineMigration(define(OnDisk, 'prices'), InHeap);
+defineMigration(define(Indexed, 'prices'), OnDisk);
+defineMigration(define(Unique, 'prices'), OnDisk);
+defineMigration(define(Emptied, 'prices'), OnDisk, { dropped: ['prices'] });
+for (const type of [InCents, Repaired])
+  defineMigration(define(type, 'cents'), OnDisk, { renamed: { prices: 'cents' } });
+const repaired = getDefinition(Repaired);
+defineOperations(Repaired, repaired.table, {
+  releases: [...repaired.releases!, { id: 'InCents', load: () => InCents }],
+});
+
+type Any = Indexed & InCents;
+
+const findHighest = ({ prices }: Indexed): number => prices.index('falling').range({ limit: 1 })[0]!.key;
+const listCents = ({ cents }: Any) =>
+  cents
+    .index('price')
+    .range({ limit: 1_000 })
+    .map(({ indexKey, value }) => [indexKey, value]);
+const toCents = (length: number) => Array.from({ length }, (_, price) => [100 * price, 100 * price]);
+
+describe.each([
+  ['a single machine', (type: new () => Scripted) => () => new type()],
+  ['an entity', (type: new () => Scripted) => () => entities(type)],
+])('in %s', (_kind, host) => {
+  /** Fills the table or Map of one class, and upgrades to another. */
+  function upgrade(
+    from: new () => Scripted,
+    to: new () => Scripted,
+    count: number,
+    first = 0,
+  ): TableLog<Any> {
+    const log = new TableLog<Any>(host(from));
+    log.run(({ prices }) => {
+      for (let price = first; price < count; price++) prices.set(price, price);
+    });
+    log.restart(host(to));
+    log.activate();
+    return log;
+  }
+
+  it('a new unique index reports the duplicates, and takes no further one', () => {
+    const log = new TableLog<Any>(host(OnDisk));
+    log.run(({ prices }) => [1, 2].forEach((key) => prices.set(key, 5)));
+    log.restart(host(Unique));
+    const effects = [log.activate(), ...log.settle()].flatMap((applied) => applied.effects);
+    expect(effects).toContainEqual(expect.objectContaining({ kind: 'row-failed', code: 'AlreadyExists' }));
+    expect(log.read(({ prices }) => prices.size)).toBe(2);
+    expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');
+  });
+
+  it.each(['command', 'sweep'])('a Map moves into a table, across a later migration, by a %s', (cause) => {
+    const log = upgrade(InHeap, InCents, 3);
+    const hash = log.replica.stateHash();
+    expect(log.read(listCents)).toEqual(toCents(3));
+    expect(log.replica.stateHash()).toBe(hash);
+    if (cause === 'sweep') log.settle();
+    else log.run(() => undefined);
+    log.restart();
+    expect(log.read(listCents)).toEqual(toCents(3));
+  });
+
+  it.each([OnDisk, Indexed])('moves the rows of a Map only once', (type) => {
+    const log = upgrade(InHeap, type, 3);
+    log.run(({ prices }) => prices.delete(0));
+    expect(log.read(({ prices }) => prices.size)).toBe(2);
+  });
+
+  it('a new index is built in several rounds, and never answers with a part of the rows', () => {
+    const log = upgrade(OnDisk, Indexed, 500);
+    log.settle(1);
+    log.run(({ prices }) => [prices.set(0, 999), prices.delete(1), prices.delete(400)]);
+    log.restart();
+    expect(() => log.read(findHighest)).toThrow("things.prices.index('falling') is being built");
+    expect(log.read(({ prices }) => prices.index('price').range({ limit: 1_000 }).length)).toBe(498);
+    log.settle();
+    expect(log.read(findHighest)).toBe(0);
+    expect(log.read(({ prices }) => prices.index('falling').range({ limit: 1_000 }).length)).toBe(498);
+  });
+
+  it('a new index is built over long stored strings, and returns them whole', () => {
+    const toTitle = (price: number): string => `${'long title '.repeat(99)}${price % 2}`;
+    class Titled extends Scripted {
+      prices = table<number, number, 'title'>({ indexes: { title: toTitle } });
+    }
+    defineMigration(define(Titled, 'prices'), OnDisk);
+    const log = upgrade(OnDisk, Titled, 3) as unknown as TableLog<Titled>;
+    log.run(({ prices }) => prices.set(4, 4));
+    const after = { indexKey: toTitle(0), key: 0 };
+    expect(
+      log.read(({ prices }) => prices.index('title').range({ equals: toTitle(0), after, limit: 9 })),
+    ).toEqual([2, 4].map((key) => ({ indexKey: toTitle(0), key, value: key })));
+  });
+
+  it('a small table has a new index at once', () => {
+    expect(upgrade(OnDisk, Indexed, 199).read(findHighest)).toBe(198);
+  });
+
+  it('timers and the end of a session wait for an index', () => {
+    const log = upgrade(OnDisk, Indexed, 500);
+    log.schedule((self) => self.sessionEnded());
+    log.append({ kind: 'close-session', session: log.session });
+    log.settle();
+    expect(log.read(findHighest)).toBe(497);
+  });
+
+  it('rows migrate once, and need their release until the sweep has passed', () => {
+    const log = upgrade(OnDisk, InCents, 300);
+    const Pruned = defineOperations(class extends InCents {}, getDefinition(InCents).table);
+    log.run(({ cents }) => cents.set(298, cents.get(298)!));
+    log.settle(1);
+    expect(log.read(({ cents }) => [1, 298, 299].map((key) => cents.get(key)))).toEqual([
+      100, 29_800, 29_900,
+    ]);
+    expect(() => log.read(listCents)).toThrow('is being built');
+    expect(() => log.restart(host(Pruned))).toThrow(/^SchemaMismatch.*lacks the release/);
+    log.settle();
+    log.restart(host(Pruned));
+    expect(log.read(listCents)).toEqual(toCents(300));
+  });
+
+  it('a row that cannot migrate is reported, and stays until a repair', () => {
+    const log = upgrade(OnDisk, InCents, 3, -1);
+    expect(log.settle().flatMap(({ effects = [] }) => effects)).toMatchObject([{ kind: 'row-failed' }]);
+    expect(log.replica.tables.describeFailed()).toHaveLength(1);
+    expect(log.read(({ cents }) => cents.get(2))).toBe(200);
+    expect(() => log.read(({ cents }) => cents.get(-1))).toThrow('cannot convert the row -1 of things.cents');
+    expect(() => log.read(listCents)).toThrow('a row has failed');
+    log.restart(host(Repaired));
+    log.activate();
+    log.settle();
+    expect(log.replica.tables.describeFailed()).toEqual([]);
+    expect(log.read(listCents)).toEqual([[-100, -100], ...toCents(3)]);
+  });
+
+  it('a dropped table is empty at once, and its rows are freed', () => {
+    const log = upgrade(OnDisk, Emptied, 50);
+    expect(log.read(({ prices }) => prices.size)).toBe(0);
+    log.settle();
+    expect(log.replica.rows.bytes).toBeLessThan(100);
+  });
+});
+
+it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
+  ['old.prices is a table', ({ prices }) => ({ prices })],
+  ['returned the existing table', () => ({ prices: new Map() })],
+  ['only works as a field', (_old, self) => ({ deleted: self.prices.delete(0) })],
+  ['a key must be', () => ({ added: new Map([[null, 1]]) })],
+  ['equal tuples', () => ({ added: new Map([1, 2].map((value) => [[0], value])) })],
+])('a migration fails with "%s"', (message, migrate) => {
+  class Mistaken extends OnDisk {
+    added = table();
+
+    override migrate(old: object): object {
+      return migrate(old as OnDisk, this);
+    }
+  }
+  defineMigration(define(Mistaken, 'prices', 'added'), OnDisk);
+  const log = new TableLog(() => new OnDisk());
+  log.restart(() => new Mistaken());
+  expect(JSON.stringify(log.activate().effects)).toContain(message);
+});
+
+it('a session that ends while its entity cannot wake also waits for an index', () => {
+  class Holding extends OnDisk {
+    override sessionEnded(): void {}
+  }
+  class Broken extends Holding {
+    override restored(): void {
+      if (this.key) throw new Error('cannot wake');
+    }
+  }
+  class Mended extends Indexed {}
+  defineRelease(Holding, OnDisk);
+  defineRelease(Broken, Holding);
+  defineMigration(Mended, Broken);
+  const log = new TableLog<Any>(() => entities(Holding));
+  log.run(({ prices }) => toCents(500).forEach((_, price) => prices.set(price, price)));
+  log.restart(() => entities(Broken));
+  log.activate();
+  log.append({ kind: 'close-session', session: log.session });
+  log.restart(() => entities(Mended));
+  log.activate();
+  log.settle(1);
+  log.restart();
+  log.settle();
+  expect(log.read(findHighest)).toBe(498);
+});
+
+it('the child of a split finishes the migration of its rows', () => {
+  const log = new TableLog<Any>(() => entities(OnDisk));
+  log.run(({ prices }) => toCents(300).forEach((_, price) => prices.set(price, price)));
+  log.restart(() => entities(InCents));
+  log.activate();
+  log.settle(1);
+  const child = log.startSplit(0);
+  while (!child.replica.split.isReady) log.deliver(child);
+  child.settle();
+  expect(child.read(listCents)).toEqual(toCents(300));
+  log.settle();
+  expect(log.replica.rows.bytes).toBe(0);
+});
+
+it('a child that switches its code while the hand-over is in flight migrates the rows', () => {
+  const log = new TableLog<Any>(() => entities(OnDisk));
+  log.run(({ prices }) => toCents(300).forEach((_, price) => prices.set(price, price)));
+  const child = log.startSplit(0);
+  while (!log.replica.split.hasHandedOver) log.deliver(child);
+  child.restart(() => entities(InCents));
+  child.activate();
+  log.deliver(child);
+  child.settle();
+  expect(child.read(listCents)).toEqual(toCents(300));
+});
+
+it('rows migrate from a class whose constructor had other arguments', () => {
+  class Named extends Scripted {
+    prices = table<number, number>();
+
+    constructor(...names: string[]) {
+      super();
+      if (names.length === 0) throw new Error('no name');
+    }
+  }
+  class Nameless extends InCents {}
+  const First = defineOperations(Named, getDefinition(define(Named)).table, { takesArguments: true });
+  defineMigration(define(Nameless), First, { renamed: { prices: 'cents' } });
+  const log = new TableLog<Any>(() => new First('shop'));
+  log.run(({ prices }) => prices.set(1, 1));
+  log.restart(() => new Nameless());
+  log.activate();
+  log.restart();
+  expect(log.read(listCents)).toEqual([[100, 100]]);
+});

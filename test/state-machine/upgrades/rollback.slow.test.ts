@@ -1,0 +1,141 @@
+import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
+import { ClusterAdmin, entities } from 'decoraft/server';
+import { expect, it, onTestFinished } from 'vitest';
+import { MOVES, SplitCluster, STAYS } from '../split/support.js';
+import { defineRelease } from '../../support/releases.js';
+import { call } from '../../rigs/swarm/feature.js';
+import { BadTill, CorrectedTill, MigratedTill, Till, TippedTill } from './tills.js';
+
+it('switches back at once, stays there through restarts, and ends with a newer release', async () => {
+  const { deploy, rollBack, runAll } = await start(BadTill);
+  const steps = await rollBack({ isDryRun: true });
+  expect(steps.map(({ from, machine, to }) => `${machine} ${from} ${to}`).toSorted()).toEqual([
+    'till 2 1',
+    'tills 2 1',
+  ]);
+  expect(steps[0]?.notes.join()).toMatch(/keep their values.*: tips,.*dead letters: (passTip|tip), /);
+  expect(await runAll('sell')).toEqual([2, 2, 2]);
+
+  await rollBack();
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+  await expect(runAll('tip')).rejects.toThrow('an operator has rolled it back');
+  await deploy(BadTill);
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+
+  await deploy(CorrectedTill);
+  expect(await runAll('sell')).toEqual([3, 3, 3]);
+  // Release 2 is known to be bad.
+  await rollBack();
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+});
+
+it('goes no further back when it is repeated, ignores a hold, and can be undone', async () => {
+  const { admin, cluster, deploy, rollBack, runAll } = await start(BadTill);
+  await deploy(CorrectedTill);
+  await cluster.during(admin.setUpgradesHeld(true));
+  await rollBack();
+  await rollBack();
+  expect(await runAll('sell')).toEqual([2, 2, 2]);
+  await rollBack({ machines: ['till'], to: 1 });
+  expect(await runAll('sell')).toEqual([1, 2, 2]);
+  await expect(rollBack({ machines: ['till'], to: 7 })).rejects.toThrow('has run last: 1, 2, 3');
+  await rollBack({ to: 'newest' });
+  expect(await runAll('sell')).toEqual([3, 3, 3]);
+});
+
+it.for([TippedTill, BadTill])(
+  'keeps the new field of $name while both builds run, and through a split',
+  async (type) => {
+    const { cluster, deploy, rollBack, runAll } = await start(type);
+    await runAll('tip');
+    await rollBack();
+    await deploy(Till, 'a');
+    const parts = await cluster.split();
+    expect(await runAll('sell')).toEqual([1, 1, 1]);
+    expect(await cluster.findDiverged('chat', ...parts)).toEqual([]);
+    await expect(rollBack({ to: 'newest' })).rejects.toThrow('node a cannot run release 2');
+
+    await deploy(type, 'a');
+    await rollBack({ to: 'newest' });
+    expect(await runAll('tip')).toEqual([2, 2, 2]);
+    expect(await cluster.findDiverged('chat', ...parts)).toEqual([]);
+  },
+);
+
+it('reaches the parts of a split group while a member is down', async () => {
+  const { cluster, deploy, rollBack, runAll } = await start(BadTill);
+  await cluster.split();
+  await cluster.closeNode('c');
+  await runAll('sell');
+  await rollBack();
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+  await deploy(CorrectedTill, 'cab');
+  expect(await runAll('sell')).toEqual([3, 3, 3]);
+});
+
+it('keeps a message that only the bad release could run as a dead letter, also between parts', async () => {
+  const { chat, cluster, rollBack } = await start(BadTill);
+  await cluster.split();
+  const sender = call(chat, 'tills', MOVES);
+  await cluster.during(sender.run('sell'));
+  async function sendUntilRefused(): Promise<never> {
+    for (;;) await sender.run('passTip', STAYS);
+  }
+  const sending = sendUntilRefused().catch(() => undefined);
+  await rollBack();
+  await cluster.during(sending);
+  await cluster.until('a message has failed', () => cluster.getReplica('chat').messages.status.failed > 0);
+});
+
+it('refuses after a migration, and names the way out', async () => {
+  const { rollBack, runAll } = await start(MigratedTill);
+  await expect(rollBack()).rejects.toThrow(/has been migrated since.*decoraft release.*decoraft restore/);
+  expect(await runAll('sell')).toEqual([2, 2, 2]);
+});
+
+it('refuses while a member has pruned the release', async () => {
+  class Pruned extends CorrectedTill {}
+  defineRelease(Pruned, BadTill);
+  const { releases = [], table } = getDefinition(Pruned);
+  defineOperations(Pruned, table, { releases: releases.slice(1) });
+  const { deploy, rollBack, runAll } = await start(BadTill);
+  await deploy(Pruned, 'b');
+  await expect(rollBack()).rejects.toThrow('node b cannot run release 1');
+  expect(await runAll('sell')).toEqual([2, 2, 2]);
+});
+
+/** Starts three nodes with release 1, and deploys the next. */
+async function start(next: typeof Till) {
+  const createBuild = (type: typeof Till) => ({
+    groups: { chat: () => ({ machines: { till: new type(), tills: entities(type) } }) },
+  });
+  const cluster = await SplitCluster.create('abc', createBuild(Till));
+  onTestFinished(() => cluster.close());
+  const admin = new ClusterAdmin({
+    addresses: [cluster.address('a')],
+    group: 'chat',
+    transport: cluster.network,
+  });
+  onTestFinished(() => admin.close());
+  const chat = (await cluster.connect({ sessionTimeoutMs: 3_600_000 })).group('chat');
+  const tills = [call(chat, 'till'), call(chat, 'tills', STAYS), call(chat, 'tills', MOVES)];
+  const runAll = (method: string) => cluster.during(Promise.all(tills.map((till) => till.run(method))));
+
+  async function deploy(type: typeof Till, ids = 'abc'): Promise<void> {
+    for (const id of ids) {
+      if (cluster.nodes.has(id)) await cluster.closeNode(id);
+      await cluster.startAll(id, createBuild(type));
+    }
+    await cluster.pass(8_000, 50);
+  }
+
+  async function rollBack(request?: Parameters<ClusterAdmin['rollBack']>[0]) {
+    const steps = await cluster.during(admin.rollBack(request));
+    await cluster.pass(700);
+    return steps;
+  }
+
+  await runAll('sell');
+  await deploy(next);
+  return { admin, chat, cluster, deploy, rollBack, runAll };
+}
