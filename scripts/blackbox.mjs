@@ -1,6 +1,6 @@
 /**
- * `npm run blackbox -- --minutes 10 [--seed N]`: runs `test/rigs/blackbox/blackbox.process.test.ts` longer and
- * with more clients than `test:faults`. It starts real processes, connects each pair through a faulty proxy,
+ * `npm run drill -- blackbox --minutes 10 [--seed N]`: runs `test/rigs/blackbox/blackbox.process.test.ts` longer and
+ * with more clients than `npm test -- faults`. It starts real processes, connects each pair through a faulty proxy,
  * and kills or pauses processes every few seconds. Prints a summary; after a violation, exits with 1 and
  * keeps disks and histories.
  */

@@ -1,6 +1,6 @@
 /**
- * `npm run crash -- --rounds 500 [--seed N]`: runs `test/storage/crash.process.test.ts` longer than
- * `test:faults`. It kills real processes at random moments under load and checks their disks. Prints progress
+ * `npm run drill -- crash --rounds 500 [--seed N]`: runs `test/storage/crash.process.test.ts` longer than
+ * `npm test -- faults`. It kills real processes at random moments under load and checks their disks. Prints progress
  * every ten rounds and stops at the first violation.
  */
 import { spawnSync } from 'node:child_process';

@@ -5,10 +5,10 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { BENCHMARKS, DRILLS } from './parts.mjs';
 import { quote, ROOT } from './workspace.mjs';
 
-const ISOLATED =
-  'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx';
+const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 
 const scripts = {
   create: ['node scripts/create.mjs'],
@@ -16,36 +16,21 @@ const scripts = {
   agent: ['npm start --silent --workspace examples/agent --'],
   realworld: ['npm start --silent --workspace examples/realworld --'],
   shop: ['npm start --silent --workspace examples/shop --'],
-  test: ['node scripts/test.mjs fast'],
-  'test:faults': ['node scripts/test.mjs faults'],
-  'test:packages': ['node scripts/test.mjs packages'],
+  test: ['node scripts/test.mjs'],
   'test:all': ['node scripts/test.mjs fast faults packages'],
   'test:long': ['node scripts/test-long.mjs'],
-  bench: ['npx tsx bench/durable/main.ts'],
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],
-  'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   screenshots: ['tsx test/support/shop-drafts.ts', 'node --import tsx scripts/screenshots.mjs'],
   swarm: ['node --import tsx scripts/swarm.mjs'],
-  'soak:jobs': ['node --import tsx test/rigs/soak-jobs/main.ts'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/rigs/parity/main.mjs'],
   stacks: ['node --import tsx --test-reporter=spec test/rigs/stacks/main.mjs'],
-  crash: ['node scripts/crash.mjs'],
-  blackbox: ['node scripts/blackbox.mjs'],
   'record:semantics': ['npx tsx --tsconfig test/tsconfig.json test/semantics/record.ts'],
   release: ['node scripts/release.mjs'],
-  'release:test': ['node --import tsx --test-reporter=spec test/rigs/publish/main.mjs'],
-  drill: [`${ISOLATED} test/rigs/drills/main.ts`],
-  'drill:checkouts': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/checkouts.ts'],
-  'drill:bad-release': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/bad-release.ts'],
-  'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/disk.ts'],
-  'drill:grow': [`${ISOLATED} test/rigs/drills/grow.ts`],
-  'drill:overload': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/overload.ts'],
-  'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/rigs/drills/transfers.ts'],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);
-const commands = Object.hasOwn(scripts, name) ? scripts[name] : undefined;
+const commands = Object.hasOwn(PARTS, name) ? [selectPart(PARTS[name], rest.shift())] : scripts[name];
 if (!commands) {
   console.error(`scripts/run.mjs: unknown script '${name}'; use ${Object.keys(scripts).join(', ')}`);
   process.exit(2);
@@ -64,6 +49,17 @@ if (name === 'parity')
   run('cd test/rigs/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest.map(quote)].join(' '));
+
+/** Returns the command of a part. Lists the parts and exits if there is no such part. */
+function selectPart(parts, part) {
+  if (Object.hasOwn(parts, part)) return parts[part][1];
+  const isUnknown = part !== undefined && part !== '--help';
+  if (isUnknown) console.error(`${name}: unknown part '${part}'`);
+  console.log(`npm run ${name} -- PART [OPTIONS]\n`);
+  for (const [each, [description]] of Object.entries(parts))
+    console.log(`  ${each.padEnd(13)}${description}`);
+  return process.exit(isUnknown ? 2 : 0);
+}
 
 /**
  * npm writes its hidden lock file last, so the install is complete if that file is at least as new as

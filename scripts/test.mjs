@@ -1,5 +1,5 @@
 /**
- * `node scripts/test.mjs TIER…`: runs the static checks and the tests of the tiers `fast`, `faults`,
+ * `npm test -- [TIER…]`: runs the static checks and the tests of the tiers `fast` (the default), `faults`,
  * `packages` and `long`, and prints only what fails. `vitest.config.ts` assigns the tests. The last line has
  * the real counts: each check and each test is one.
  *
@@ -34,8 +34,8 @@ const CHECKS = {
 /** Several times the usual duration on two busy cores, so that a hanging test ends. */
 const MAX_TESTS_MS = 60 * 60_000;
 
-const tiers = process.argv.slice(2);
-if (tiers.length === 0 || !tiers.every((tier) => Object.hasOwn(CHECKS, tier))) {
+const tiers = process.argv.length > 2 ? process.argv.slice(2) : ['fast'];
+if (!tiers.every((tier) => Object.hasOwn(CHECKS, tier))) {
   const known = Object.keys(CHECKS).join(', ');
   console.error(
     `test: the tiers are ${known}, got '${tiers.join(' ')}'; for one file, use npx vitest run FILE`,

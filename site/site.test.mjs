@@ -1,6 +1,6 @@
 /**
  * Tests the built site in Chromium, and writes screenshots to `screenshots/`. Run it with
- * `npm run docs:test`.
+ * `npm run drill -- site`.
  */
 import axe from 'axe-core';
 import assert from 'node:assert/strict';

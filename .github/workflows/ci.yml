@@ -36,4 +36,4 @@ jobs:
         with:
           node-version: 24
           cache: npm
-      - run: npm run release:test
+      - run: npm run drill -- publish

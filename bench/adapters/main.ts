@@ -1,6 +1,6 @@
 /**
  * Measures the Socket.IO adapter and the Keyv store. Three nodes with disks share this process with their
- * clients. Usage: `NODE_ENV=production npx tsx bench/adapters/main.ts [KEYS]`
+ * clients. Usage: `NODE_ENV=production npm run bench -- adapters [KEYS]`
  */
 import { Channels, ReplicatedMap } from '@decoraft/collections';
 import { KeyvStore } from '@decoraft/collections/keyv';

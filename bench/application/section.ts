@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- application` runs a marketplace on Decoraft and on PostgreSQL. Read `market.machine.ts` and
+ * `npm run bench -- compare application` runs a marketplace on Decoraft and on PostgreSQL. Read `market.machine.ts` and
  * `sql-market.mjs` for the application, `workload.ts` for the load, and `backend.ts` for the measurement.
  */
 import { deepStrictEqual } from 'node:assert';

@@ -1,5 +1,5 @@
 /**
- * `npx tsx bench/application/upkeep.ts split|replay [MEMBERS] [NODES]` times an operator's work on the
+ * `npm run bench -- upkeep split|replay [MEMBERS] [NODES]` times an operator's work on the
  * marketplace. Each member is an entity that has paid once and was paid once, so its table has two rows.
  *
  * - `split` splits the group while one caller pays.

@@ -1,4 +1,4 @@
-/** Prints the work for one lone command: `npx tsx bench/code-path/main.ts [--list]`. */
+/** Prints the work for one lone command: `npm run bench -- code-path [--list]`. */
 import { countWork, type Work } from './count.js';
 
 const roles = Object.entries(await countWork({ tracesSystemCalls: true }));

@@ -1,5 +1,5 @@
 /**
- * `npx tsx bench/containment/loops.ts`: the CPU time of released loops, as a multiple of that of their sources.
+ * `npm run bench -- loops`: the CPU time of released loops, as a multiple of that of their sources.
  * The two versions take turns, and the median of their ratios counts.
  */
 import { callGuard } from 'decoraft/internal/base';

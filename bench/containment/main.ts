@@ -1,9 +1,9 @@
 /**
  * The cost of one caller's bug for the others, on three supervised processes:
  *
- *     npx tsx bench/containment/main.ts pauses        # the longest pause, and the restarts, for each bug
- *     npx tsx bench/containment/main.ts repeats       # one user sends a loop 100 times a second for a minute
- *     npx tsx bench/containment/main.ts busy 60       # minutes of honest calls on saturated cores, with SIGSTOP
+ *     npm run bench -- containment pauses        # the longest pause, and the restarts, for each bug
+ *     npm run bench -- containment repeats       # one user sends a loop 100 times a second for a minute
+ *     npm run bench -- containment busy 60       # minutes of honest calls on saturated cores, with SIGSTOP
  */
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';

@@ -1,5 +1,5 @@
 /**
- * `npm run bench` compares Decoraft with other systems. Read `sections.ts` for the load,
+ * `npm run bench -- compare` compares Decoraft with other systems. Read `sections.ts` for the load,
  * `systems.ts` for the settings of each system, and `client.ts` for the measurement.
  */
 import { spawn } from 'node:child_process';
@@ -10,7 +10,7 @@ import { SECTIONS } from './sections.js';
 import { canIsolate, isolate } from './systems.js';
 import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 
-const HELP = `npm run bench -- [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
+const HELP = `npm run bench -- compare [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
 
 Measures the named sections, or all in about forty minutes, and rewrites their tables and plots in
 docs/reference/performance.md. Installs the other systems below bench/:

@@ -1,5 +1,5 @@
 /**
- * `npx tsx bench/hostile/main.ts [SECONDS] [IDS] [PATTERN]`: one ID attacks three node processes with heaps of
+ * `npm run bench -- hostile [SECONDS] [IDS] [PATTERN]`: one ID attacks three node processes with heaps of
  * 256 MB for 60 s, while a backend and a user keep calling. Compares their calls per second with those before
  * the attack. Exits with 1 after a failed call, an unanswered probe, an election or an exit, or if one ID halves
  * the user's rate.

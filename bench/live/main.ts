@@ -1,5 +1,5 @@
 /**
- * 10,000 live queries on one node of three: `npx tsx bench/live/main.ts`. Each command changes one of them.
+ * 10,000 live queries on one node of three: `npm run bench -- live`. Each command changes one of them.
  * Measures the time from a command's acknowledgement to its value in Chromium at 1,000 commands/s, and the
  * throughput at that rate and at saturation, with and without the live queries.
  */

@@ -1,5 +1,5 @@
 /**
- * Measures placement with real processes: `npx tsx bench/placement/main.ts [PART…]`. See `PARTS`.
+ * Measures placement with real processes: `npm run bench -- placement [PART…]`. See `PARTS`.
  * Each part takes one to three minutes.
  */
 import { spawnSync } from 'node:child_process';

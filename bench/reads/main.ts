@@ -89,7 +89,7 @@ async function countReadRounds(addresses: readonly string[]): Promise<number> {
   return rounds;
 }
 
-/** `npx tsx bench/reads/main.ts [READS [ROUNDS]]` */
+/** `npm run bench -- reads [READS [ROUNDS]]` */
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [reads = 20_000, rounds = 3] = process.argv.slice(2).map(Number);
   console.table((await benchReads({ reads, rounds })).map(rounded));

@@ -1,6 +1,6 @@
 /**
  * Measures start time and memory of a node with a million entries, compared with reading the same files:
- * `npx tsx bench/restart/main.ts`. The files are in the page cache in both cases.
+ * `npm run bench -- restart`. The files are in the page cache in both cases.
  */
 import { execFile } from 'node:child_process';
 import { cp, mkdtemp, rm } from 'node:fs/promises';

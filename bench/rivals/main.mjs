@@ -1,5 +1,5 @@
 /**
- * `npm run bench:rivals [-- --only 'queue|lock' --seconds 2]`: each ready-made machine and the library that it
+ * `npm run bench -- rivals [--only 'queue|lock' --seconds 2]`: each ready-made machine and the library that it
  * replaces, as a Markdown table. Each figure is the median of five rounds. Needs `redis-server`. The rivals
  * have their own package.json, so that `npm install` does not fetch them.
  */

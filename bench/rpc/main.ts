@@ -3,7 +3,7 @@
  * client and server with the same batching. Client and server are separate processes. Short rounds alternate;
  * results are medians.
  *
- * npx tsx bench/rpc/main.ts
+ * npm run bench -- rpc
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

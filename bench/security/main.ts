@@ -1,5 +1,5 @@
 /**
- * The cost of TLS, with three node processes: `npx tsx bench/security/main.ts [commands] [renewals]
+ * The cost of TLS, with three node processes: `npm run bench -- security [commands] [renewals]
  * [fail-over | SCENARIO]`.
  */
 import {

@@ -1,6 +1,6 @@
 /**
  * Measures the memory of an idle session and of a queued command, and the longest stall of a node's event
- * loop while 10,000 sessions write 1,000,000 entries: `node --expose-gc --import tsx bench/sessions/main.ts`.
+ * loop while 10,000 sessions write 1,000,000 entries: `npm run bench -- sessions`.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** Prints the sizes of the code that browsers load: `npx tsx bench/sizes/main.ts`. */
+/** Prints the sizes of the code that browsers load: `npm run bench -- sizes`. */
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { loadPage } from 'decoraft/internal/console';

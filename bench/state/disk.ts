@@ -1,5 +1,5 @@
 /**
- * The life of a large state, under heaps of 256 MB: `npx tsx bench/state/disk.ts cluster|growth [ENTITIES]`.
+ * The life of a large state, under heaps of 256 MB: `npm run bench -- disk cluster|growth [ENTITIES]`.
  *
  * - `cluster`: three voters with TLS, writing clients and entities of 1 kB. Compares restarts after `kill -9`
  *   with those of an empty node, and a new node with a plain copy.

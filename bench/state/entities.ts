@@ -1,6 +1,6 @@
 /**
  * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands and a new
- * version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB
+ * version: `npm run bench -- entities [ENTITIES]`. A million need 20 GB
  * of disk.
  */
 import { writeFile } from 'node:fs/promises';

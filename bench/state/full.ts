@@ -1,6 +1,6 @@
 /**
  * Fills three nodes with small heaps until they refuse, kills and restarts them, deletes, and writes
- * again: `npx tsx bench/state/full.ts [HEAP_MB] [EMAIL_LENGTH]`.
+ * again: `npm run bench -- full [HEAP_MB] [EMAIL_LENGTH]`.
  */
 import { DecoraftError } from 'decoraft';
 import { setTimeout as pause } from 'node:timers/promises';

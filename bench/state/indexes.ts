@@ -1,6 +1,6 @@
 /**
  * Measures a change under a watched page of an index, on one node, with 1,000 entities and with more:
- * `npx tsx bench/state/indexes.ts [ENTITIES]`. Each change moves a random entity to the top of the page, and ends
+ * `npm run bench -- indexes [ENTITIES]`. Each change moves a random entity to the top of the page, and ends
  * when the client has received that page. Fails if it costs more than twice as much at the larger size.
  */
 import { rounded } from '../support/rounded.js';

@@ -1,6 +1,6 @@
 /**
  * Keeps sleeping runs of a workflow on one node with a heap of 256 MB, through a `kill -9`. Then all wake at the same
- * moment, and call a service: `npx tsx bench/state/runs.ts [RUNS] [SECONDS_UNTIL_THEN]`.
+ * moment, and call a service: `npm run bench -- runs [RUNS] [SECONDS_UNTIL_THEN]`.
  */
 import assert from 'node:assert/strict';
 import { rounded } from '../support/rounded.js';

@@ -1,6 +1,6 @@
 /**
  * Measures how long commands wait during an automatic snapshot of a large state, on three nodes:
- * `npx tsx bench/state/snapshots.ts [RECORDS] [KIND…]`. A million records need 1 GB of memory per node.
+ * `npm run bench -- snapshots [RECORDS] [KIND…]`. A million records need 1 GB of memory per node.
  *
  * Writers keep the processors busy until a snapshot is due; that time is the control. They continue for the
  * whole of the first snapshot (`saturated`), and for the first 15,000 commands of the second (`burst`).

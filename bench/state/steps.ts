@@ -1,4 +1,4 @@
-/** Shows how the processor time of a run grows with its steps: `npx tsx bench/state/steps.ts`. */
+/** Shows how the processor time of a run grows with its steps: `npm run bench -- steps`. */
 import { connect } from 'decoraft/client';
 import { entities, startNode } from 'decoraft/server';
 import { mkdtempSync, rmSync } from 'node:fs';

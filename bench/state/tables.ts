@@ -1,6 +1,6 @@
 /**
  * Compares the cost of appending to a table of 1,000 rows and to a large one, on one node:
- * `npx tsx bench/state/tables.ts [ROWS]`. Fails if the ratio is above 2. Then a split moves the large table
+ * `npm run bench -- tables [ROWS]`. Fails if the ratio is above 2. Then a split moves the large table
  * while it is written, and a command clears it.
  */
 import { rounded } from '../support/rounded.js';

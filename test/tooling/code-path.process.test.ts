@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { countWork } from '../../bench/code-path/count.js';
 
-/** From `npx tsx bench/code-path/main.ts`. A turn is needed for each message and each write to the disk. */
+/** From `npm run bench -- code-path`. A turn is needed for each message and each write to the disk. */
 const COUNTS = {
   client: { calls: 300, promises: 8, timers: 1, turns: 1 },
   leader: { calls: 1_900, promises: 22, timers: 3, turns: 4 },

@@ -102,7 +102,7 @@ describe('decoraft init', () => {
     ]);
   });
 
-  // `npm run drill` runs these configurations.
+  // `npm run drill -- deployment` runs these configurations.
   test.each(Object.entries(PLATFORMS))(
     'configures three nodes with a secret and a volume for %s',
     async (flag, read) => {

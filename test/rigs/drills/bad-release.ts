@@ -1,5 +1,5 @@
 /**
- * `npm run drill:bad-release -- [--accounts 100000]`: three processes with a split group receive a release
+ * `npm run drill -- bad-release [--accounts 100000]`: three processes with a split group receive a release
  * that rounds wrongly for one account in 300, under load. Then the commands of
  * `docs/operations/bad-release.md` run, word for word. No call may fail, and every balance must equal a
  * model.

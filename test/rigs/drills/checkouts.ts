@@ -1,5 +1,5 @@
 /**
- * `npm run drill:checkouts -- [--checkouts 10000] [--buyers 200]`: three processes with default limits run at
+ * `npm run drill -- checkouts [--checkouts 10000] [--buyers 200]`: three processes with default limits run at
  * least that many workflows against a faulty payment server, through leader kills, a split, and a release with
  * other steps. A further release has a bug after the charge: its correction and one command must complete all
  * runs.

@@ -19,7 +19,8 @@ export class Network {
   #created = 0;
 
   constructor(directory: string) {
-    if (process.pid !== 1) throw new Error('the drill needs its own namespaces; use npm run drill');
+    if (process.pid !== 1)
+      throw new Error('the drill needs its own namespaces; use npm run drill -- deployment');
     this.#hostsFile = join(directory, 'hosts');
     writeFileSync(this.#hostsFile, '');
     this.#publish();

@@ -1,5 +1,5 @@
 /**
- * `npm run drill:grow -- [--entities 200000] [--group main] [--rate 100] [calm|kills…]`: takes a cluster from
+ * `npm run drill -- grow [--entities 200000] [--group main] [--rate 100] [calm|kills…]`: takes a cluster from
  * three nodes to six and back, and splits one group into four, while clients call entities. `calm` allows no
  * failed call. `kills` cuts the power of a random node again and again. Needs the same as `main.ts`.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run drill -- [kubernetes|docker|systemd…]`: deploys the project of `decoraft init` and follows the
+ * `npm run drill -- deployment [kubernetes|docker|systemd…]`: deploys the project of `decoraft init` and follows the
  * procedures in docs/operations, while clients write. Needs Linux with user namespaces, and iproute2.
  */
 import { deepStrictEqual, match, ok } from 'node:assert';

@@ -1,6 +1,6 @@
 /**
  * Overloads three node processes with one kind of call after another:
- * `npm run drill:overload -- [--times 5] [--seconds 60] [--work-ms 10] [--timeout-ms 2000] [KIND…]`.
+ * `npm run drill -- overload [--times 5] [--seconds 60] [--work-ms 10] [--timeout-ms 2000] [KIND…]`.
  *
  * For each kind, it finds the best rate, and then offers five times that, whether or not earlier calls have ended.
  * Meanwhile, a light connection writes. It fails after an election, if less than 0.7 of the best rate succeeds, if a

@@ -1,5 +1,5 @@
 /**
- * `npm run drill:transfers -- [--transfers 1000000]`: three processes with default limits run at least that
+ * `npm run drill -- transfers [--transfers 1000000]`: three processes with default limits run at least that
  * many transfers by message, through two splits, an upgrade and leader kills. Then all disks are deleted under
  * load, and the backup is restored. Checks every wallet after each stage.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run release:test`: releases a temporary clone of the last commit to a local verdaccio, and starts a
+ * `npm run drill -- publish`: releases a temporary clone of the last commit to a local verdaccio, and starts a
  * project from there. It needs the network and a few minutes, so it is not part of `test:all`. The tests
  * build on each other.
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run soak:jobs -- --minutes 30 [--seed N]`: workers use Queue, Cron and Lock, while they and the nodes
+ * `npm run drill -- jobs --minutes 30 [--seed N]`: workers use Queue, Cron and Lock, while they and the nodes
  * are killed, paused and cut off. After a violation, exits with 1 and keeps the evidence.
  */
 import { randomInt } from 'node:crypto';

@@ -1,4 +1,4 @@
-/** Node process of `npm run soak:jobs`. */
+/** Node process of `npm run drill -- jobs`. */
 import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { runNode } from '../blackbox/processes/run-node.js';
 

@@ -1,4 +1,4 @@
-/** Worker process of `npm run soak:jobs`: `worker.ts NAME JOURNAL PEERS_AS_JSON MORE_AS_JSON`. */
+/** Worker process of `npm run drill -- jobs`: `worker.ts NAME JOURNAL PEERS_AS_JSON MORE_AS_JSON`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { Cron, type HandledDelivery, Lock, Queue } from '@decoraft/collections/client';

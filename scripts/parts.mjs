@@ -1,0 +1,51 @@
+/** The parts of `npm run drill` and `npm run bench`: a description and a command for each name. */
+const TSX = 'npx tsx --tsconfig test/tsconfig.json';
+const NODE_TEST = 'node --import tsx --test-reporter=spec';
+const ISOLATED =
+  'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx';
+
+export const DRILLS = {
+  'bad-release': ['a bad release under load, and its repair', `${TSX} test/rigs/drills/bad-release.ts`],
+  blackbox: ['16 clients behind faulty proxies', 'node scripts/blackbox.mjs'],
+  checkouts: ['workflows against a faulty payment server', `${TSX} test/rigs/drills/checkouts.ts`],
+  crash: ['processes that are killed under load', 'node scripts/crash.mjs'],
+  deployment: ['the deployment files in Linux namespaces', `${ISOLATED} test/rigs/drills/main.ts`],
+  disk: ['kill -9 at every step of a snapshot; needs strace', `${TSX} test/rigs/drills/disk.ts`],
+  grow: ['3 → 6 → 3 nodes, and 1 → 4 groups', `${ISOLATED} test/rigs/drills/grow.ts`],
+  jobs: ['queues, cron jobs and locks under faults', 'node --import tsx test/rigs/soak-jobs/main.ts'],
+  overload: ['five times the best rate of each kind of call', `${TSX} test/rigs/drills/overload.ts`],
+  publish: ['a release of Decoraft to a local registry', `${NODE_TEST} test/rigs/publish/main.mjs`],
+  site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
+  transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],
+};
+
+export const BENCHMARKS = {
+  compare: ['against PostgreSQL, etcd, Restate and workerd', 'npx tsx bench/durable/main.ts'],
+  rivals: [
+    'the collections, against other libraries',
+    'npm install --prefix bench/rivals --no-package-lock --silent && npx tsx bench/rivals/main.mjs',
+  ],
+  adapters: ['the adapters for Socket.IO and Keyv', 'npx tsx bench/adapters/main.ts'],
+  'code-path': ['the calls, promises and system calls of one command', 'npx tsx bench/code-path/main.ts'],
+  containment: ["the cost of one caller's bug for the others", 'npx tsx bench/containment/main.ts'],
+  disk: ['a state that exceeds the heap', 'npx tsx bench/state/disk.ts'],
+  entities: ['a million entities on three nodes', 'npx tsx bench/state/entities.ts'],
+  'fan-out': ['events to many subscribers', 'npx tsx bench/fan-out/main.ts'],
+  full: ['writes until the nodes are full', 'npx tsx bench/state/full.ts'],
+  hostile: ['an honest client during attacks', 'npx tsx bench/hostile/main.ts'],
+  indexes: ['changes of a large index', 'npx tsx bench/state/indexes.ts'],
+  live: ['10,000 live queries', 'npx tsx bench/live/main.ts'],
+  loops: ['released loops, against their sources', 'npx tsx bench/containment/loops.ts'],
+  placement: ['groups that spread over nodes', 'npx tsx bench/placement/main.ts'],
+  reads: ['queries at each consistency level', 'npx tsx bench/reads/main.ts'],
+  restart: ['the start of a node with a long log', 'npx tsx bench/restart/main.ts'],
+  rpc: ['the RPC layer, against bare ws', 'npx tsx bench/rpc/main.ts'],
+  runs: ['many waiting runs of a workflow', 'npx tsx bench/state/runs.ts'],
+  security: ['the cost of TLS', 'npx tsx bench/security/main.ts'],
+  sessions: ['10,000 sessions', 'npx tsx --expose-gc bench/sessions/main.ts'],
+  sizes: ['the code that browsers load', 'npx tsx bench/sizes/main.ts'],
+  snapshots: ['the slowest command during a snapshot', 'npx tsx bench/state/snapshots.ts'],
+  steps: ['a run with many steps', 'npx tsx bench/state/steps.ts'],
+  tables: ['a large table, against a small one', 'npx tsx bench/state/tables.ts'],
+  upkeep: ['a split, a replay and a repair', 'npx tsx bench/application/upkeep.ts'],
+};
