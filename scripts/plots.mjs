@@ -10,6 +10,11 @@ const SYSTEMS = { Decoraft: TEAL, etcd: GREY, Skeleton: LIGHT_GREY };
 
 /** By file name. `columns` has the colours of bars by heading, and `curves` those of lines by row label. */
 const PLOTS = {
+  'replicated-application': {
+    title: 'Operations per second of a marketplace on three nodes; each pair has its own scale',
+    columns: { Decoraft: TEAL, PostgreSQL: GREY },
+    scalesEachRow: true,
+  },
   commands: {
     title: 'Durable commands per second on three nodes; each group has its own scale',
     columns: SYSTEMS,
@@ -83,7 +88,7 @@ function readRows(page, image, headings) {
     const cells = headings.map((heading) => row[head.indexOf(heading)] ?? '');
     const invalid = cells.findIndex((cell) => Number.isNaN(parseNumber(cell)));
     if (invalid >= 0) throw new Error(`${image}: "${row[0]}" needs a number under "${headings[invalid]}"`);
-    return { label: row[0].replaceAll('`', ''), cells };
+    return { label: row[0].replaceAll(/[`*]/g, ''), cells };
   });
 }
 

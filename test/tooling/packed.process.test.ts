@@ -17,6 +17,7 @@ import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
+import { call } from '../rigs/swarm/feature.js';
 import { documentedFiles } from '../support/documentation.js';
 
 const execute = promisify(execFile);
@@ -142,9 +143,6 @@ it('the code generator runs from its package and writes the files that the examp
     'person.client.ts',
     'person.operations.ts',
     'person.table.ts',
-    'poll.client.ts',
-    'poll.operations.ts',
-    'poll.table.ts',
     'posts.client.ts',
     'posts.operations.ts',
     'posts.table.ts',
@@ -154,6 +152,9 @@ it('the code generator runs from its package and writes the files that the examp
     'team.client.ts',
     'team.operations.ts',
     'team.table.ts',
+    'user.client.ts',
+    'user.operations.ts',
+    'user.table.ts',
     'views.client.ts',
     'views.operations.ts',
     'views.table.ts',
@@ -167,25 +168,22 @@ it('the code generator runs from its package and writes the files that the examp
   await run('npx', 'decoraft', 'generate', '--check');
 });
 
-it('the client of the README receives its own vote, and that of another client', async () => {
-  const start = async (file: string): Promise<() => string> => {
-    const child = spawn(process.execPath, [await compile(file)], { cwd: folder });
-    const exited = once(child, 'exit');
-    // The next example needs the port.
-    onTestFinished(async () => {
-      child.kill('SIGKILL');
-      await exited;
-    });
-    let output = '';
-    child.stdout.on('data', (text) => (output += text));
-    return () => output;
-  };
-  await start('poll-node.ts');
-  await (await connect(['127.0.0.1:2100'], { connectTimeoutMs: LIMIT_MS })).close();
-  const readOutput = await start('poll-client.ts');
-  await expect.poll(readOutput, { timeout: LIMIT_MS }).toBe('pizza: 1\n');
-  await start('poll-client.ts');
-  await expect.poll(readOutput, { timeout: LIMIT_MS }).toBe('pizza: 1\npizza: 2\n');
+it('the example of the README shows a live join, and refuses a taken name', async () => {
+  const child = spawn(process.execPath, [await compile('friends.ts')], { cwd: folder });
+  const exited = once(child, 'exit');
+  // The next example needs the port.
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await exited;
+  });
+  let output = '';
+  child.stdout.on('data', (text) => (output += text));
+  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("[ 'Ada' ]\n");
+  await using cluster = await connect(['127.0.0.1:2100']);
+  const ada = call(cluster, 'users', '1');
+  await expect(ada.run('rename', 'Bob')).rejects.toMatchObject({ code: 'AlreadyExists' });
+  await ada.run('rename', 'Eve');
+  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("[ 'Ada' ]\n[ 'Eve' ]\n");
 });
 
 it('the counter example counts, and keeps its value after a restart', async () => {
