@@ -1,7 +1,4 @@
-/**
- * The semantics of 1.0.0-rc.3. This version is still open: until that release, new rules go here, and its
- * recording is made again.
- */
+/** The semantics of 1.0.0-rc.3. Existing logs depend on each value here, so never change one: add a version. */
 import { VERSION_6 } from './version-6.js';
 
 export const VERSION_7: typeof VERSION_6 = {
