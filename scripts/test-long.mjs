@@ -1,39 +1,51 @@
 /**
- * `npm run test:long -- [PART…]`: the tests that take hours together, or need other servers. A failure does
- * not stop the others. Ends with a table of each command's commit, duration and result.
- * `.github/workflows/long.yml` lists the parts too.
+ * `npm run test:long -- [--full] [PART…]`: the tests that are too slow for CI, or need other servers. By default, each
+ * runs at a small size; `--full` takes about twelve hours. A failure does not stop the others. Ends with a table of
+ * each command's commit, duration and result. `.github/workflows/long.yml` lists the parts too.
  */
 import { execSync, spawnSync } from 'node:child_process';
+import { parseArgs } from 'node:util';
 import { ROOT } from './workspace.mjs';
+
+const { positionals, values } = parseArgs({ allowPositionals: true, options: { full: { type: 'boolean' } } });
+const size = (small, full) => (values.full ? full : small);
+
+/** The other stacks install whole frameworks and runtimes, or wait for minutes. */
+const QUICK_STACKS = 'express keyv libraries react-page round-trip socket-io webhook';
+const RANDOM_TESTS = "$(git grep -l support/seeds -- '*.test.ts')";
 
 const PARTS = {
   tagged: ['node scripts/test.mjs long'],
-  mutations: ['npm run mutations'],
+  mutations: [`npm run mutations${size(' -- --once --sample 12', '')}`],
   seeds: [
-    "DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --project=long --testTimeout=3600000",
+    size(
+      `DECORAFT_TEST_SCALE=2 npx vitest run --project=fast ${RANDOM_TESTS}`,
+      "DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --project=long --testTimeout=3600000",
+    ),
   ],
   soaks: [
-    'npm run swarm -- --minutes 60',
-    'npm run drill -- crash --rounds 500',
-    'npm run drill -- blackbox --minutes 10',
-    'npm run drill -- jobs --minutes 30',
+    `npm run swarm -- --minutes ${size('2 --workers 2', 60)}`,
+    `npm run drill -- crash --rounds ${size(10, 500)}`,
+    `npm run drill -- blackbox --minutes ${size(1, 10)}`,
+    `npm run drill -- jobs --minutes ${size(1, 30)}`,
   ],
   drills: [
-    'npm run drill -- deployment',
-    'npm run drill -- bad-release',
-    'npm run drill -- checkouts',
-    'npm run drill -- disk',
-    'npm run drill -- grow',
-    'npm run drill -- overload',
-    'npm run drill -- transfers',
+    `npm run drill -- bad-release --accounts ${size(3_000, 100_000)}`,
+    `npm run drill -- checkouts ${size('--checkouts 500 --buyers 20', '--checkouts 10000')}`,
+    `npm run drill -- disk --every ${size(8, 1)}`,
+    `npm run drill -- grow --entities ${size('2000 --rate 20', 200_000)}`,
+    `npm run drill -- overload --seconds ${size(10, 60)}`,
+    'npm run drill -- systemd',
+    `npm run drill -- transfers --transfers ${size(20_000, 1_000_000)}`,
+    'npm run drill -- upgrade',
   ],
-  stacks: ['npm run stacks'],
+  stacks: [`npm run stacks${size(` -- ${QUICK_STACKS}`, '')}`],
   parity: ['npm run parity'],
   site: ['npm run drill -- site'],
-  release: ['npm run drill -- publish'],
+  publish: ['npm run drill -- publish'],
 };
 
-const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS);
+const names = positionals.length > 0 ? positionals : Object.keys(PARTS);
 const unknown = names.find((name) => !Object.hasOwn(PARTS, name));
 if (unknown !== undefined) {
   console.error(`test:long: unknown part '${unknown}'; use ${Object.keys(PARTS).join(', ')}`);

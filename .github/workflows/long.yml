@@ -16,9 +16,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, release]
+        part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, publish]
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The drill of the upgrade builds an earlier commit.
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24
@@ -30,4 +33,4 @@ jobs:
       - name: Allow the user namespaces of the drills
         if: matrix.part == 'drills'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: npm run test:long -- ${{ matrix.part }}
+      - run: npm run test:long -- --full ${{ matrix.part }}

@@ -1,16 +1,17 @@
 /**
  * Kills a follower at every step of a snapshot and of a transfer, then damages its files, and compares all its
  * entities each time. A step is a system call that flushes, links, renames or deletes, also within RocksDB.
- * Needs `strace`.
+ * Needs `strace`. `npm run drill -- disk --every 8` only tries each eighth step, from a random one on.
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { spawn } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
 import { type NodeProcess, until } from '../../support/node-process.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
@@ -19,6 +20,8 @@ const STEPS = '/^(f(data)?sync|(un)?link|rename|mkdir|rmdir)';
 const STORES_SNAPSHOT = /rename.*\.snapshot"/;
 const MAX_ROUNDS_WITHOUT_SNAPSHOT = 10;
 const KEYS = Array.from({ length: 300 }, (_, at) => `room-${at}`);
+
+const stride = Number(parseArgs({ options: { every: { type: 'string', default: '1' } } }).values.every);
 
 const nodes = await ProcessCluster.start({
   program: ['--import=tsx', fileURLToPath(new URL('disk-node.ts', import.meta.url))],
@@ -101,18 +104,21 @@ async function transfer(step: number): Promise<string[]> {
 
 /** Runs a round for each step, until the victim stores a snapshot and is done before the kill. */
 async function killAtEachStep(name: string, round: (step: number) => Promise<string[]>): Promise<void> {
-  let step = 1;
+  let step = 1 + randomInt(stride);
   let roundsWithoutSnapshot = 0;
   for (;;) {
     const calls = await round(step);
     const fatalCall = calls[step - 1];
-    if (fatalCall) console.log(`${name}, step ${step++}: ${fatalCall.replaceAll(victim.dataDir, '')}`);
-    else if (calls.some((call) => STORES_SNAPSHOT.test(call))) break;
+    if (fatalCall) {
+      console.log(`${name}, step ${step}: ${fatalCall.replaceAll(victim.dataDir, '')}`);
+      step += stride;
+    } else if (calls.some((call) => STORES_SNAPSHOT.test(call))) break;
     // The victim may have caught up from the leader's log.
     else ok(++roundsWithoutSnapshot <= MAX_ROUNDS_WITHOUT_SNAPSHOT, 'the victim stores no snapshot');
   }
-  ok(step > 10, `strace has seen only ${step - 1} steps`);
-  console.log(`killed at each of ${step - 1} steps of a ${name}: all entities were right`);
+  const lastStep = step - stride;
+  ok(lastStep >= 10, `strace has seen only ${lastStep} steps`);
+  console.log(`killed up to step ${lastStep} of a ${name}: all entities were right`);
 }
 
 async function damage(spoil: (path: string) => Promise<void>): Promise<void> {

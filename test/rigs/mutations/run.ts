@@ -7,6 +7,7 @@
  * --list         shows the mutations
  * --only NAME    runs mutations whose point or focus is NAME, or whose name contains it; may be repeated
  * --open         runs mutations that RESULTS.md does not list as caught
+ * --sample N     runs only N of the selected mutations, and writes no results; the commit selects them
  * --tests        runs no seeds: counts the mutations that the first tier catches, in minutes
  * --once         runs no seeds for a mutation that its test has caught
  * --workers N    number of mutations that run at the same time; by default one for each core
@@ -15,6 +16,8 @@
  * --seeds N      maximum number of seeds per mutation; 2000 by default
  * --limit-s N    maximum real time for the seeds or the tests of a mutation, in seconds; 120 by default
  */
+import { execSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Control } from './control.js';
@@ -31,6 +34,7 @@ const { values } = parseArgs({
     list: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true, default: [''] },
     open: { type: 'boolean', default: false },
+    sample: { type: 'string' },
     tests: { type: 'boolean', default: false },
     once: { type: 'boolean', default: false },
     workers: { type: 'string', default: String(availableParallelism()) },
@@ -42,7 +46,9 @@ const { values } = parseArgs({
 const limitMs = Number(values['limit-s']) * 1_000;
 const control = new Control();
 const known = readResults();
-const chosen = MUTATIONS.filter((mutation) => isSelected(mutation) && (!values.open || isOpen(mutation)));
+const selected = MUTATIONS.filter((mutation) => isSelected(mutation) && (!values.open || isOpen(mutation)));
+const chosen = values.sample ? takeSample(selected, Number(values.sample)) : selected;
+const record: typeof writeResult = values.sample ? () => undefined : writeResult;
 
 if (values.list) {
   for (const { file, name, point = '' } of chosen) print(`${point.padEnd(4)} ${name} (${file})`);
@@ -59,6 +65,14 @@ function createMutant(): Mutant {
 
 function isSelected({ name, point, focus }: Mutation): boolean {
   return values.only.some((text) => point === text || focus === text || name.includes(text));
+}
+
+/** A run on the same commit takes the same sample, and runs on many commits cover all mutations. */
+function takeSample(mutations: readonly Mutation[], count: number): readonly Mutation[] {
+  const commit = execSync('git rev-parse HEAD');
+  const getRank = ({ name }: Mutation) =>
+    createHash('sha256').update(commit).update(name).digest().readUInt32BE();
+  return mutations.toSorted((one, other) => getRank(one) - getRank(other)).slice(0, count);
 }
 
 function isOpen({ name, test, focus }: Mutation): boolean {
@@ -84,7 +98,7 @@ async function runAll(): Promise<void> {
       const lines = [`${point.padEnd(4)} ${name}`];
       const trial = { mutant, mutation, log: (line: string) => void lines.push(`     ${line}`) };
       const tier = test && (await findFailingTier(trial, test));
-      if (tier) writeResult(name, { tier });
+      if (tier) record(name, { tier });
       if (tier === 'first') inFirstTier++;
       const skipsSeeds = values.tests || (values.once && tier !== undefined && tier !== SURVIVES);
       const survivesSeeds = focus && !skipsSeeds && !(await runSeeds(trial, focus));
@@ -129,7 +143,7 @@ async function runSeeds({ log, mutant, mutation }: Trial, focus: Focus): Promise
   const simulatedSeconds = (totalMs / 1_000).toFixed(0);
   const report = (seed: string, caughtBy: string): boolean => {
     log(`seed: ${seed}, ${caughtBy}, ${simulatedSeconds} s`);
-    writeResult(mutation.name, { seed, caughtBy, simulatedSeconds });
+    record(mutation.name, { seed, caughtBy, simulatedSeconds });
     return seed !== SURVIVES;
   };
   const last = outcomes.at(-1);
