@@ -16,6 +16,7 @@ export function unpack(bytes: Uint8Array): unknown {
   const markedTexts = validateEncodedValue(bytes);
   // A time limit may have ended the user's code within an earlier call, which msgpackr would try to resume.
   clearSource();
+  shared[TAG_READER] = fromTaggedValue;
   if (markedTexts) return unpackr.unpack(protectMarks(bytes, markedTexts));
   if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
   scratch.set(bytes);
@@ -84,11 +85,18 @@ function toView(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/**
+ * msgpackr keeps one reader for each extension, even if two copies of Decoraft use it. Each copy needs instances of its
+ * own classes, such as `Secret`, so it stores its reader here before it decodes.
+ */
+const TAG_READER = Symbol.for('decoraft.tagReader');
+const shared = Unpackr as { [TAG_READER]?: typeof fromTaggedValue };
+
 addExtension({
   Class: TaggedValue,
   type: TAGGED_VALUE_EXTENSION,
   write: (tagged: TaggedValue) => tagged.items,
-  read: fromTaggedValue,
+  read: (items) => shared[TAG_READER]!(items),
 });
 
 /** Exists only between {@link protectMarks} and msgpackr. The scanner refuses it in messages. */
