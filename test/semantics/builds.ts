@@ -1,7 +1,7 @@
 /** The recorded builds. Their fingerprints are the names of the classes, so the generator cannot change them. */
 import { cmd, type Steps } from 'decoraft';
 import { defineMigration, defineRelease } from '../support/releases.js';
-import { Errand, Journal, Purse } from './generated/operations.js';
+import { Booth, Errand, Journal, Purse } from './generated/operations.js';
 
 class FirstJournal extends Journal {}
 defineRelease(FirstJournal);
@@ -48,6 +48,18 @@ class LateErrand extends FirstErrand {
   }
 }
 defineRelease(LateErrand, FirstErrand);
+
+export class FirstBooth extends Booth {}
+defineRelease(FirstBooth, undefined, {
+  partitioned: 'true',
+  'table receipts.code': 'first',
+  'unique byName': 'true',
+  'count byTag': '2',
+  'global byCoins': 'true',
+  'calls Booth.book': 'cmd 289119886',
+  'calls Booth.byTag': 'qry 1924979805',
+  'calls Booth.read': 'qry 94791605',
+});
 
 export const BUILDS = {
   first: [FirstJournal, FirstPurse, FirstErrand],

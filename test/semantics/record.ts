@@ -19,6 +19,7 @@ import {
   createCode,
   createWriterToken,
   type Expected,
+  getBooths,
   getErrands,
   getJournal,
   getPurses,
@@ -71,6 +72,7 @@ async function run(): Promise<Expected['results']> {
   await editRow(first, cluster);
   await importPurses(first, ['imported']);
   await importJournal(first);
+  await useBooths(cluster, 'early');
   await startErrands(first);
   await getRelay(cluster).start(1);
   await useBuiltInMachines(cluster);
@@ -86,6 +88,7 @@ async function run(): Promise<Expected['results']> {
   await untilReleased(cluster);
   await split(second, cluster);
   await importPurses(second, ['imported-a', 'imported-b', 'imported-c', 'imported-d']);
+  await useBooths(cluster, 'late');
   await second.raft.holdUpgrades();
   await second.close();
 
@@ -235,6 +238,30 @@ async function importJournal(node: DecoraftNode): Promise<void> {
   assert.deepEqual(await importData(operator, { machine }, fields), ['kept']);
   assert.deepEqual(await importData(operator, { machine, overwrites: true }, fields), ['replaced']);
   assert.deepEqual(await importData(operator, { machine }, rows), ['created']);
+}
+
+/** Transactions, unique keys, counts and a rule that reads another entity, in several partitions. */
+async function useBooths(cluster: Cluster, round: string): Promise<void> {
+  const booths = getBooths(cluster);
+  const useFair = async (fair: string): Promise<void> => {
+    const office = booths.get(`${fair}/office`);
+    const payer = `${fair}/${round}-payer`;
+    const payee = `${fair}/${round}-payee`;
+    await office.open('eve', []);
+    for (const key of [payer, payee]) await booths.get(key).open(key, [round, 'all']);
+    await assert.rejects(booths.get(payer).open('eve', []), { code: 'AlreadyExists' });
+    const pay = (id: string, coins: number, code: string) =>
+      getBooths(cluster, { id, roles: [] }).get(payer).pay(payee, coins, code);
+    await pay('eve', 4, 'first');
+    await assert.rejects(pay('eve', 1, 'first'), { code: 'AlreadyExists' });
+    await assert.rejects(pay('eve', 7, 'second'), /overdrawn/);
+    await assert.rejects(pay('ivy', 1, 'third'), { code: 'PermissionDenied' });
+    await assert.rejects(office.pay('other/office', 1, 'fourth'), /partition/);
+    await assert.rejects(office.collect(round, 8, 'fee'), /overdrawn/);
+    assert.equal(await office.collect(round, 1, 'fee'), 2);
+    assert.equal((await booths.get(payee).read()).coins, 13);
+  };
+  await Promise.all(KEYS.map(useFair));
 }
 
 /** Runs of a user, which wait through the split and the change of their code. */

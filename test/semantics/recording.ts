@@ -8,7 +8,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createBuiltInMachines, queryBuiltInMachines } from './built-in-machines.js';
-import { BUILDS } from './builds.js';
+import { BUILDS, FirstBooth } from './builds.js';
+import { BoothClient } from './generated/booth.client.js';
 import { ErrandClient } from './generated/errand.client.js';
 import { JournalClient } from './generated/journal.client.js';
 import { Courier, Relay } from './generated/operations.js';
@@ -35,7 +36,12 @@ export interface Expected {
 export function createCode(build: keyof typeof BUILDS = 'changed') {
   const [Journal, Purse, Errand] = BUILDS[build];
   const shop = () => ({
-    machines: { purses: entities(Purse), errands: entities(Errand), relays: entities(Relay) },
+    machines: {
+      purses: entities(Purse),
+      errands: entities(Errand),
+      relays: entities(Relay),
+      booths: entities(FirstBooth),
+    },
   });
   return {
     machines: { journal: new Journal(), ...createBuiltInMachines() },
@@ -67,7 +73,8 @@ export async function signIn({ address }: DecoraftNode, options?: ConnectOptions
 
 export const getJournal = (cluster: Cluster) => new JournalClient(cluster, 'journal', PATIENT);
 export const getPurses = (cluster: Cluster) => PurseClient.entities(cluster.group('shop'), 'purses', PATIENT);
-
+export const getBooths = (cluster: Cluster, actAs?: { id: string; roles: string[] }) =>
+  BoothClient.entities(cluster.group('shop'), 'booths', { ...PATIENT, ...(actAs && { actAs }) });
 export const getErrands = (cluster: Cluster) =>
   ErrandClient.entities(cluster.group('shop'), 'errands', PATIENT);
 export const getRelay = (cluster: Cluster) =>

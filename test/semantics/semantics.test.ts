@@ -10,11 +10,13 @@ import { freePeers } from '../support/node-process.js';
 import {
   createCode,
   type Expected,
+  getBooths,
   getErrands,
   getJournal,
   getRecording,
   getRelay,
   GROUPS,
+  KEYS,
   query,
   replayGroup,
   SECRET,
@@ -91,5 +93,10 @@ describe.each(recordings)('the recorded %s of version %i', (folder, version) => 
     expect(await errand.result()).toBe('at last');
     await getErrands(cluster).get('9').finish('of the child');
     expect(await getRelay(cluster).result()).toBe('of the child');
+    // Version 6 has no booths. The others must have kept their unique keys, in both parts.
+    for (const fair of version > FROZEN_VERSION ? KEYS : []) {
+      const opening = getBooths(cluster).get(`${fair}/new`).open('eve', []);
+      await expect(opening).rejects.toMatchObject({ code: 'AlreadyExists' });
+    }
   });
 });

@@ -20,7 +20,7 @@ export class TillClient extends MachineClient {
   /** Only a type: call these on the result of `entities()`. */
   static readonly indexes?: {
     /** @see {@link Till.byName} */
-    readonly byName: IndexQuery<{ key: readonly [firm: string, name: string] }>;
+    readonly byName: IndexQuery<{ key: readonly [string, string] }>;
     /** @see {@link Till.byCents} */
     readonly byCents: IndexQuery<{ key: number }>;
   };
