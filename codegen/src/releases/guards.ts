@@ -9,6 +9,7 @@
  * - Functions count their depth. A generator counts only while it runs, because a workflow waits between calls.
  * - Spread arguments lie on the stack too, twice for a constructor. So 100 of them count as one more function.
  * - A fault skips all `catch` and `finally` blocks, which could otherwise hide it or start the recursion again.
+ * - The user's own `new RangeError(…)` and the like are marked, so that the node can tell them from bugs.
  *
  * Async functions do not count their depth: replicated code cannot use them.
  */
@@ -52,6 +53,9 @@ const HELPERS = {
 }`,
 };
 
+/** The classes that count as bugs without a mark: see Decoraft's `bugs.ts`. */
+const ENGINE_ERROR = /^(?:globalThis\.)?(?:Type|Range|Reference|Syntax|URI)Error$/;
+
 const RESERVED_NAMES = new Set([
   ...Object.keys(HELPERS),
   '$$guard',
@@ -73,9 +77,13 @@ interface Guard {
 /**
  * Returns the insertions for statements of JavaScript, in the order of the text. The nodes need their parents.
  *
+ * @param isOwn Whether a node comes from the user's project. The `TypeError` of a library reports a wrong use.
  * @throws Error If the code uses a name that the guards need.
  */
-export function planGuards(statements: readonly ts.Statement[]): readonly Insertion[] {
+export function planGuards(
+  statements: readonly ts.Statement[],
+  isOwn: (node: ts.Node) => boolean,
+): readonly Insertion[] {
   const insertions: Insertion[] = [];
   const leaves = findLeafFunctions(statements);
   let poolCount = 0;
@@ -85,9 +93,12 @@ export function planGuards(statements: readonly ts.Statement[]): readonly Insert
     if (leaves.has(node)) return ts.forEachChild(node, visit);
     const pool = isFunction(node) && findRandomPool(node);
     const guard = pool ? guardFunction(node, emitPoolSave(pool, poolCount++)) : findGuard(node);
+    const isDeliberate = createsEngineError(node) && isOwn(node);
+    if (isDeliberate) insertions.push(insert(node.getStart(), '$$guard.markDeliberate('));
     if (guard) insertions.push(...guard.before);
     ts.forEachChild(node, visit);
     if (guard) insertions.push(...guard.after);
+    if (isDeliberate) insertions.push(insert(node.end, ')'));
   };
   statements.forEach(visit);
   return insertions.toSorted((one, other) => one.position - other.position);
@@ -101,6 +112,12 @@ export function emitGuardHelpers(insertions: readonly Insertion[]): readonly str
     if (isUsed) used.unshift(...helper.split('\n'));
   }
   return used;
+}
+
+function createsEngineError(node: ts.Node): boolean {
+  return (
+    (ts.isNewExpression(node) || ts.isCallExpression(node)) && ENGINE_ERROR.test(node.expression.getText())
+  );
 }
 
 function findGuard(node: ts.Node): Guard | undefined {

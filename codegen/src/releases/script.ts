@@ -32,7 +32,10 @@ export function toScript(bundle: Bundle, tracksGenerators = false): Script {
   const imports = file.statements.filter(ts.isImportDeclaration);
   const exported = file.statements.find(ts.isExportDeclaration)!;
   const className = (exported.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
-  const guards = planGuards(file.statements.filter((node) => !isBundlerHelper(node, bundle)));
+  const guards = planGuards(
+    file.statements.filter((node) => !isBundlerHelper(node, bundle)),
+    (node) => findSource(node, bundle)?.path.includes('/node_modules/') === false,
+  );
   const tracking = planTracking(tracksGenerators ? file.statements : []);
   const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(
     (one, other) => one.position - other.position,
@@ -66,9 +69,13 @@ function isReleaseImport({ moduleSpecifier }: ts.ImportDeclaration): boolean {
 
 /** Functions such as `__name` always end, so they need guards only if they can catch a fault. */
 function isBundlerHelper(node: ts.Statement, bundle: Bundle): boolean {
-  const { character, line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart());
   const text = node.getText();
-  return text.startsWith('var __') && !text.includes('try {') && !bundle.findSource(line, character);
+  return text.startsWith('var __') && !text.includes('try {') && !findSource(node, bundle);
+}
+
+function findSource(node: ts.Node, bundle: Bundle): SourceLine | undefined {
+  const { character, line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart());
+  return bundle.findSource(line, character);
 }
 
 /** Returns the lines of a bundle with the insertions. Inserted text has the source of the token before it. */

@@ -34,6 +34,8 @@ export interface CallGuard {
   stop(): never;
   /** The release of a workflow passes each new generator that may have steps through this function. */
   track(generator: Generator): Generator;
+  /** A release passes each `new TypeError(…)` and the like of the user's own code through this function. */
+  markDeliberate(error: unknown): unknown;
   /** Set while the code of a workflow runs. The node resets it after each call. */
   onGenerator: ((generator: Generator) => void) | undefined;
 }
@@ -44,6 +46,11 @@ export const UNLIMITED_DEPTH = 2 ** 30 - 1;
 const TOO_DEEP = 'Maximum call stack size exceeded';
 const NO_MEMORY = 'Array buffer allocation failed';
 
+const deliberateErrors = /* @__PURE__ */ new WeakSet<Error>();
+
+/** Whether the user's own code has created an error of a class that the engine also throws. */
+export const isMarkedDeliberate = (error: Error): boolean => deliberateErrors.has(error);
+
 export const callGuard: CallGuard = {
   depth: 0,
   maxDepth: UNLIMITED_DEPTH,
@@ -53,6 +60,10 @@ export const callGuard: CallGuard = {
   track(generator) {
     callGuard.onGenerator?.(generator);
     return generator;
+  },
+  markDeliberate(error) {
+    if (error instanceof Error) deliberateErrors.add(error);
+    return error;
   },
   stop() {
     const isTooDeep = callGuard.depth > callGuard.maxDepth;

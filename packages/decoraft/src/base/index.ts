@@ -143,7 +143,13 @@ export {
   type PageRequest,
 } from './key-range.js';
 export { checkFilters, checkSelection, type SelectionOptions } from './selection.js';
-export { callGuard, findLackingResource, MAX_CALL_DEPTH, UNLIMITED_DEPTH } from './call-guard.js';
+export {
+  callGuard,
+  findLackingResource,
+  isMarkedDeliberate,
+  MAX_CALL_DEPTH,
+  UNLIMITED_DEPTH,
+} from './call-guard.js';
 export {
   type CallIdentity,
   type CallPosition,

@@ -4,10 +4,11 @@
  * The outcome of a call is replicated, so it has no stack: paths and frames differ between nodes. Instead, the code
  * that catches a user's error passes it to {@link reportBug}, and the owner of the replica logs and counts it.
  *
- * A bug is an error of the classes that JavaScript itself throws, such as `TypeError`. All other errors count as
- * deliberate rejections.
+ * A bug is an error of the classes that JavaScript itself throws, such as `TypeError`, unless the user's own code has
+ * created it. All other errors count as deliberate rejections. The release marks the user's errors, so the entries
+ * of a release from before those marks keep their outcomes.
  */
-import { DecoraftError, findLackingResource } from '../../base/index.js';
+import { DecoraftError, findLackingResource, isMarkedDeliberate } from '../../base/index.js';
 import { toSourceStack } from './source-lines.js';
 
 const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
@@ -87,7 +88,7 @@ export function findBug(thrown: unknown): Error | undefined {
     if (!isEngineError(error) || findLackingResource(error)) return undefined;
     // A code is meant for the caller, unless Node.js has set it.
     const isDeclared = 'code' in error && !String(error.code).startsWith('ERR_');
-    return isDeclared ? undefined : error;
+    return isDeclared || isMarkedDeliberate(error) ? undefined : error;
   } catch {
     // The user's code has thrown an object whose getters throw.
     return undefined;
