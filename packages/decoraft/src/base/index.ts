@@ -17,6 +17,7 @@
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
  * - `input-limits.ts`: limits the bytes, values and hash collisions in a user's arguments.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
+ * - `copies.ts`: detects objects from a second copy of this package.
  * - `caller-file.ts`: finds the file of a module without `import.meta`.
  * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
@@ -44,6 +45,7 @@ export {
   MalformedBytes,
   toWellFormed,
 } from './bytes.js';
+export { assertSameCopy, markCopy } from './copies.js';
 export { findCallerFile } from './caller-file.js';
 export {
   CALL_METADATA,

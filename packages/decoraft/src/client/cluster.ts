@@ -7,6 +7,7 @@ import {
   emitSafely,
   EventEmitter,
   type Logger,
+  markCopy,
   noopLogger,
   onAbort,
   type PendingWait,
@@ -166,6 +167,10 @@ export interface ClusterParts {
  * an error thrown by a listener surfaces as an uncaught exception.
  */
 export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarget {
+  static {
+    markCopy(this.prototype);
+  }
+
   /** The name of the connected Raft group. */
   readonly groupName: string;
   /** Untyped calls to services; generated service clients use it. */
@@ -794,6 +799,10 @@ function getRole({ id, role }: GroupMember, leader: string | undefined): MemberI
  * the cluster connection.
  */
 export class ClusterNode implements ServiceTarget {
+  static {
+    markCopy(this.prototype);
+  }
+
   readonly address: string;
   readonly services: ServiceCaller;
 

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../base/index.js';
+import { assertSameCopy, DecoraftError } from '../base/index.js';
 import {
   type Consistency,
   getStrongerConsistency,
@@ -99,6 +99,7 @@ export abstract class MachineClient {
    * @throws DecoraftError `InvalidArgument` unless `machineName` is a non-empty string.
    */
   constructor(cluster: Cluster, machineName: string, options: CallOptions = {}) {
+    assertSameCopy(cluster, 'the connection');
     checkMachineName(machineName);
     this.cluster = cluster;
     this.machineName = machineName;

@@ -1,5 +1,6 @@
 import {
   amendError,
+  assertSameCopy,
   type Clock,
   DecoraftError,
   hasCode,
@@ -537,6 +538,7 @@ export abstract class ServiceClient {
    *   given.
    */
   constructor(host: ServiceTarget, serviceName: ServiceName, options: CallOptions = {}) {
+    assertSameCopy(host, 'the connection');
     this.host = host;
     this.serviceName = serviceName;
     this.options = options;

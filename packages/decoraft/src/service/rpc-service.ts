@@ -1,4 +1,4 @@
-import { DecoraftError } from '../base/index.js';
+import { assertSameCopy, DecoraftError, markCopy } from '../base/index.js';
 import { parseTable, type ServiceTable } from '../protocol/index.js';
 import type { CallContext, Method, Service } from '../rpc/index.js';
 import {
@@ -29,6 +29,7 @@ export function defineService<Class extends ServiceClass>(
   table: ServiceTable | string,
   errors: ErrorCodes = {},
 ): Class {
+  assertSameCopy(service.prototype, `the base class of ${service.name}`);
   errorCodes.set(service, errors);
   tables.set(service, typeof table === 'string' ? (parseTable(table) as ServiceTable) : table);
   return service;
@@ -113,6 +114,10 @@ function createMistake(className: string, member: string, what: string): Decoraf
  * ```
  */
 export abstract class RpcService implements Service {
+  static {
+    markCopy(this.prototype);
+  }
+
   /** The roles of all methods that declare none, including inherited ones: see `RoleOptions.roles`. */
   static readonly roles: readonly string[] | undefined = undefined;
 

@@ -1,5 +1,6 @@
 import {
   type Access,
+  assertSameCopy,
   type Clock,
   DecoraftError,
   DurationHistogram,
@@ -501,6 +502,7 @@ function indexMethods(
 
 /** Also checks values that bypassed the type checker. */
 function getMethods(serviceName: string, service: unknown): Service['methods'] {
+  assertSameCopy(service, `service '${serviceName}'`);
   const methods: unknown = typeof service === 'object' && service !== null && Reflect.get(service, 'methods');
   if (Array.isArray(methods)) return methods as Service['methods'];
   throw new DecoraftError(

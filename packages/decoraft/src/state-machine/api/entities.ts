@@ -1,4 +1,4 @@
-import { DecoraftError, is, parseOptions } from '../../base/index.js';
+import { assertSameCopy, DecoraftError, is, parseOptions } from '../../base/index.js';
 import type { StateMachine } from './machine.js';
 import { copyFormerNames } from './renamed.js';
 import { instantiate } from '../realm/realm.js';
@@ -45,6 +45,7 @@ export function entities<Machine extends StateMachine>(
       `entities takes a class, got ${typeof type}; write entities(Room), not entities(new Room())`,
     );
   }
+  assertSameCopy(type.prototype, type.name);
   // Registration validates this instance like any machine. It never runs a call.
   const template: StateMachine = instantiate(type);
   optionsByTemplate.set(template, parseOptions('entities', OPTIONS, options) as Required<EntityOptions>);

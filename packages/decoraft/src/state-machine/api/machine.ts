@@ -1,6 +1,7 @@
 import {
   DecoraftError,
   type LoggedPrincipal,
+  markCopy,
   type Principal,
   type Random,
   type Secret,
@@ -170,6 +171,10 @@ export let getRunning: (machine: StateMachine, member: string) => Running;
  * Every command is a transaction: if it throws, fields, tables, events, timers and messages are as before.
  */
 export abstract class StateMachine {
+  static {
+    markCopy(this.prototype);
+  }
+
   /**
    * Names the fields of earlier releases whose data may be discarded. The
    * generator reads it, so it must be a list of literals. It can be removed after the next release.
@@ -185,7 +190,7 @@ export abstract class StateMachine {
    *
    * - `owner`: the user whose ID is the key.
    * - An {@link AccessRule}: the users that it accepts. After each command, it runs again for all subscribers.
-   * - `everybody`: all users that the {@link roles} allow.
+   * - `everybody`: all users that the {@link roles} allow. Without roles, that is no user.
    *
    * The first two make `['*']` the default of {@link roles}. Other users receive `PermissionDenied` for commands,
    * queries and events, and their open streams end with it. The steps of a workflow are checked for its starter.

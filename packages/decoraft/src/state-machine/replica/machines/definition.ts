@@ -1,5 +1,11 @@
 /** Connects a class with the facts that the generator has read from its source. */
-import { bytesToKey, DecoraftError, findCallerFile, keyToBytes } from '../../../base/index.js';
+import {
+  assertSameCopy,
+  bytesToKey,
+  DecoraftError,
+  findCallerFile,
+  keyToBytes,
+} from '../../../base/index.js';
 import {
   type Code,
   isPlainObject,
@@ -82,6 +88,7 @@ export function defineOperations<Class extends MachineClass>(
   table: OperationTable | string,
   { code, state, ...facts }: MachineFacts = {},
 ): Class {
+  assertSameCopy(machine.prototype, `the base class of ${machine.name}`);
   const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
   const definition = {
     ...facts,
@@ -108,6 +115,7 @@ export function findDefinition(type: Pick<Function, 'prototype'>): ClassDefiniti
 export function getDefinition({ name, prototype }: Pick<Function, 'name' | 'prototype'>): ClassDefinition {
   const definition = findDefinition({ prototype });
   if (definition) return definition;
+  assertSameCopy(prototype, name);
   throw createImportError(name, 'has no operation table; run `decoraft generate` and');
 }
 

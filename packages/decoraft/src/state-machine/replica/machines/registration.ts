@@ -1,4 +1,4 @@
-import { BACKEND_ROLE, DecoraftError } from '../../../base/index.js';
+import { assertSameCopy, BACKEND_ROLE, DecoraftError } from '../../../base/index.js';
 import {
   findStaleField,
   getInputParameters,
@@ -126,6 +126,7 @@ export function validateMachine(
   formerNames: readonly string[] = [],
 ): RegisteredMachine {
   const className = instance.constructor.name;
+  assertSameCopy(instance, className);
   const tags = mergeTags(className, getMemberTags(instance));
   for (const tag of tags.values()) checkMember(className, tag, instance);
   assertEventsDecorated(className, tags, instance);
