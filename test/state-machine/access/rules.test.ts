@@ -2,10 +2,11 @@ import { cmd, qry, StateMachine } from 'decoraft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { AuthenticatedCaller } from 'decoraft/internal/rpc/server';
 import { defineOperations, Replica } from 'decoraft/internal/state-machine';
-import { entities } from 'decoraft/server';
+import { createSecret, entities, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
+import { freePeers } from '../../support/node-process.js';
 import { defineMigration } from '../../support/releases.js';
 import { MachineProject } from '../../codegen/types/machine-project.js';
 
@@ -41,6 +42,25 @@ it.each([
       .get('ada')
       .write(),
   ).toThrow(message);
+});
+
+it("a node names the methods that 'everybody' leaves closed", async () => {
+  const share = (roles?: readonly string[]) => entities(define({ access: 'everybody', roles }));
+  const logged: string[] = [];
+  const node = await startNode({
+    id: 'a',
+    peers: await freePeers(['a']),
+    dataDir: ':memory:',
+    secret: createSecret(),
+    machines: { forgotten: share(), half: share(), open: share(['*']), closed: share([]) },
+    roles: { 'half.write': ['editor'] },
+    logger: { log: (_level, message) => logged.push(message) },
+  });
+  await node.close();
+  expect(logged.filter((message) => message.includes('everybody')).toSorted()).toEqual([
+    expect.stringMatching(/^forgotten .*: when, write; add .*roles = \['\*'\]/),
+    expect.stringMatching(/^half .*: when; add/),
+  ]);
 });
 
 it('refuses access on a single machine, which would be open to all', () => {

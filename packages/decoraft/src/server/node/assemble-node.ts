@@ -5,7 +5,7 @@ import type { HttpHandlers } from '../../http/index.js';
 import type { PlacementOverview } from '../../placement/index.js';
 import { API_PATH, DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import { type Service, toUrgentService } from '../../rpc/index.js';
-import { RpcServer } from '../../rpc/server/index.js';
+import { hasAuthentication, RpcServer } from '../../rpc/server/index.js';
 import {
   Health,
   HEALTH_SERVICE,
@@ -23,7 +23,7 @@ import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
 import { checkEarlierServiceCalls } from '../workflows/check-services.js';
-import { checkOpenEntities, checkRoles } from './check-roles.js';
+import { checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
 
@@ -245,6 +245,8 @@ export async function assembleNode(
     ...listServed(),
   ]))
     ports.logger.log('warn', warning);
+  if (hasAuthentication(node))
+    for (const warning of checkSharedMachines(node, listServed())) ports.logger.log('warn', warning);
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {

@@ -1,18 +1,47 @@
 import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
 import type { AccessRules, RpcServer } from '../../rpc/server/index.js';
-import { assertAccessDeclared, getHostedOperations, getRoles } from '../../state-machine/index.js';
+import {
+  assertAccessDeclared,
+  getDefinition,
+  getHostedOperations,
+  getRoles,
+  type StateMachine,
+} from '../../state-machine/index.js';
 import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
 import type { ServedGroup } from '../group/node-groups.js';
 
-/** Throws like `assertAccessDeclared`, for the roles that the options of the node add. */
-export function checkOpenEntities(
+/** Returns the roles of a method, including those from the options of the node. */
+function findRoles(
   { defaultRoles, roles = {} }: AccessRules,
-  groups: Iterable<ServedGroup>,
-): void {
-  for (const [name, machine] of [...groups].flatMap((group) => [...group.machines])) {
-    assertAccessDeclared(
-      machine,
-      (method) => roles[`${name}.${method}`] ?? getRoles(machine, method) ?? roles[name] ?? defaultRoles,
+  name: string,
+  machine: StateMachine,
+  method: string,
+): readonly string[] | undefined {
+  return roles[`${name}.${method}`] ?? getRoles(machine, method) ?? roles[name] ?? defaultRoles;
+}
+
+/** Throws like `assertAccessDeclared`, for the roles that the options of the node add. */
+export function checkOpenEntities(rules: AccessRules, groups: Iterable<ServedGroup>): void {
+  for (const [name, machine] of [...groups].flatMap((group) => [...group.machines]))
+    assertAccessDeclared(machine, (method) => findRoles(rules, name, machine, method));
+}
+
+/**
+ * Returns a warning for each class with `access = 'everybody'` that has methods without roles. It is not an error,
+ * because users may only be meant to reach the class through `ref` or the steps of a workflow.
+ */
+export function* checkSharedMachines(rules: AccessRules, groups: Iterable<ServedGroup>): Iterable<string> {
+  for (const [name, machine] of new Map([...groups].flatMap((group) => [...group.machines]))) {
+    if ((machine.constructor as typeof StateMachine).access !== 'everybody') continue;
+    const closed = getDefinition(machine.constructor)
+      .table.operations.filter(
+        (operation) => !operation.internal && !findRoles(rules, name, machine, operation.name),
+      )
+      .map((operation) => operation.name);
+    if (closed.length === 0) continue;
+    yield (
+      `${name} has access = 'everybody', but no user may call its methods without roles: ${closed.join(', ')}; ` +
+      "add `static override readonly roles = ['*']` to the class to admit all users, or `roles = []` to admit none"
     );
   }
 }

@@ -8,7 +8,7 @@ import { getOperations } from '../../replica/machines/definition.js';
 export const ADVICE =
   "write `static override readonly access = 'owner'` in the class if the key is the ID of the user; " +
   'otherwise use `Workflow.starterOnly` for a workflow, a function `(caller, key, state) => boolean`, ' +
-  "or `'everybody'` to admit all users";
+  "or `'everybody'` to admit all users that its `roles` allow";
 
 export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'] =>
   (machine.constructor as typeof StateMachine).access;
