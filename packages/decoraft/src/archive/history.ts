@@ -4,10 +4,14 @@ import { type Entry, type SnapshotMetadata, toIndex, toTerm } from '../raft/inde
 import type { ExportedSnapshot, ObjectStore } from '../storage/index.js';
 import type { Envelope } from './envelope.js';
 import {
+  CLOCK_FOLDER,
+  type ClockMark,
   getHourFolder,
+  getMarkKey,
   getSegmentKey,
   getSnapshotKey,
   LOG_FOLDER,
+  parseMarkName,
   parseSegmentName,
   parseSnapshotName,
   type SegmentObject,
@@ -92,6 +96,16 @@ export class History {
         segments.push(names.flatMap((name) => parseSegmentName(name) ?? []));
     }
     return segments.flat().toSorted((left, right) => left.firstIndex - right.firstIndex);
+  }
+
+  /** The latest first. */
+  async listMarks(): Promise<readonly ClockMark[]> {
+    const marks = (await this.#list(CLOCK_FOLDER)).flatMap((name) => parseMarkName(name) ?? []);
+    return marks.toSorted((left, right) => right.toMs - left.toMs);
+  }
+
+  writeMark(mark: ClockMark): Promise<void> {
+    return this.#write(getMarkKey(mark), {}, []);
   }
 
   /** @param timeMs Log time at the snapshot's index. */
@@ -185,7 +199,7 @@ export class History {
     }
   }
 
-  delete(object: SnapshotObject | SegmentObject): Promise<void> {
+  delete(object: SnapshotObject | SegmentObject | ClockMark): Promise<void> {
     return this.#options.store.delete(this.#folder + getKey(object), this.#options.signal);
   }
 
@@ -231,7 +245,8 @@ export function isUnreadable(thrown: unknown): boolean {
   return hasCode(thrown, 'Corrupted', 'Unauthenticated', 'Unimplemented');
 }
 
-function getKey(object: SnapshotObject | SegmentObject): string {
+function getKey(object: SnapshotObject | SegmentObject | ClockMark): string {
+  if ('toMs' in object) return getMarkKey(object);
   return 'index' in object ? getSnapshotKey(object) : getSegmentKey(object);
 }
 

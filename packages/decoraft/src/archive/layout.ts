@@ -27,6 +27,13 @@ export interface RestorableRange {
   readonly lastTimeMs: number;
 }
 
+/** Says that an uploader ran at the log time `toMs`, and that none ran since `fromMs`. Usually the two are equal. */
+export interface ClockMark {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export const CLOCK_FOLDER = 'clock/';
 export const SNAPSHOTS_FOLDER = 'snapshots/';
 export const LOG_FOLDER = 'log/';
 
@@ -42,6 +49,14 @@ export function parseSnapshotName(name: string): SnapshotObject | undefined {
   const match = /^(\d{16})-(\d+)-(\d+)\.snapshot$/.exec(name);
   if (!match) return undefined;
   return { index: Number(match[1]), timeMs: Number(match[2]), dataBytes: Number(match[3]) };
+}
+
+export const getMarkKey = ({ fromMs, toMs }: ClockMark): string => `${CLOCK_FOLDER}${fromMs}-${toMs}.mark`;
+
+/** Returns `undefined` for the name of another object. */
+export function parseMarkName(name: string): ClockMark | undefined {
+  const match = /^(\d+)-(\d+)\.mark$/.exec(name);
+  return match ? { fromMs: Number(match[1]), toMs: Number(match[2]) } : undefined;
 }
 
 /** One folder per hour keeps listings short: a group writes about one segment per second. */

@@ -14,6 +14,7 @@ import { type ExportedSnapshot, exportSnapshot } from '../storage/index.js';
 import { deleteAncestors } from './ancestors.js';
 import type { Archive } from './archive.js';
 import { Auditor } from './audit.js';
+import { advanceRetention, markTime } from './clock-jumps.js';
 import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
 import { getCost, type SegmentObject, type SnapshotObject } from './layout.js';
 import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
@@ -199,6 +200,8 @@ export class Uploader {
     const { history, segments, snapshot } = await this.#inTurn(limits.segments, () => this.#findEnd());
     const { lastIndex: index = snapshot?.index ?? 0, lastTimeMs: timeMs = snapshot?.timeMs ?? 0 } =
       segments.at(-1) ?? {};
+    const nowMs = source.now();
+    if (snapshot) await this.#inTurn(limits.segments, () => this.#markTime(history, timeMs, nowMs));
     if (snapshot && !this.#hasGap(index)) {
       const costBytes = segments.reduce((sum, segment) => sum + getCost(segment), 0);
       const needsOldKey = await this.#inTurn(limits.segments, () =>
@@ -213,21 +216,31 @@ export class Uploader {
       }
     }
     this.#reviewAtMs = clock.monotonicMs() + getReviewMs(this.#options);
-    if (snapshot) void this.#maintain('retention', () => this.#expire(history));
+    if (snapshot) void this.#maintain('retention', () => this.#expire(history, nowMs));
   }
 
-  async #expire(history: History): Promise<void> {
+  async #markTime(history: History, endMs: number, nowMs: number): Promise<void> {
+    const jumpMs = await markTime(history, endMs, nowMs);
+    if (jumpMs === undefined) return;
+    const message =
+      `the backup last ran ${Math.round(jumpMs / 3_600_000)} hours before ${new Date(nowMs).toISOString()}, ` +
+      "so its old objects expire later; unless the nodes or the store were down for that long, check the hosts' clocks";
+    this.#options.logger.log('warn', message, { jumpMs });
+  }
+
+  async #expire(history: History, nowMs: number): Promise<void> {
     const { archive, retentionMs, source } = this.#options;
-    const keepFromMs = source.now() - retentionMs;
     try {
+      const keepFromMs = await advanceRetention(history, nowMs, retentionMs);
       await deleteExpired(history, keepFromMs);
+      if (source.group === DEFAULT_GROUP && this.otherHistories.length > 0)
+        await deleteAncestors(archive, history, keepFromMs, this.#stopping.signal);
     } finally {
+      // This age includes jumps: after a real outage, the operator must see that erased data stays longer.
       const untilMs = Math.max(0, source.now() - getMaxBackupAgeMs(this.#options));
       const [oldest] = await history.listSegments({ untilMs });
       this.overdueMs = Math.max(0, untilMs - (oldest?.lastTimeMs ?? Infinity));
     }
-    if (source.group === DEFAULT_GROUP && this.otherHistories.length > 0)
-      await deleteAncestors(archive, history, keepFromMs, this.#stopping.signal);
   }
 
   /** Reads the beginnings of the newest snapshot, and of the last segment after it. */

@@ -32,7 +32,7 @@ export interface BackupOptions {
    * all decrypt. Default: `DECORAFT_BACKUP_KEY`.
    */
   readonly key?: string | readonly string[];
-  /** Milliseconds between two uploads of new entries; 1,000 by default. An idle group uploads nothing. */
+  /** Milliseconds between two uploads of new entries; 1,000 by default. An idle group uploads none. */
   readonly intervalMs?: number;
   /** Every moment within this many milliseconds stays restorable; 7 days by default. */
   readonly retentionMs?: number;
