@@ -1,6 +1,7 @@
+import { cmd } from 'decoraft';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities } from 'decoraft/server';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { MOVES, SplitCluster, STAYS } from '../split/support.js';
 import { defineRelease } from '../../support/releases.js';
 import { call } from '../../rigs/swarm/feature.js';
@@ -85,6 +86,78 @@ it('keeps a message that only the bad release could run as a dead letter, also b
   await rollBack();
   await cluster.during(sending);
   await cluster.until('a message has failed', () => cluster.getReplica('chat').messages.status.failed > 0);
+});
+
+class LateTill extends Till {
+  @cmd override sell(count = 1): number {
+    return count;
+  }
+
+  @cmd remind(): void {}
+
+  @cmd plan(): void {
+    this.schedule(10_000, 'remind');
+    this.schedule(10_000, 'sell');
+    this.schedule(10_000, 'sell', 2);
+  }
+
+  @cmd nudge(): void {
+    this.send(LateTill, 'till').remind();
+  }
+}
+defineOperations(
+  LateTill,
+  `
+machine Till
+cmd sell(count?: number): number
+qry countSales(): number
+cmd remind(): void
+cmd plan(): void
+cmd nudge(): void
+`,
+);
+defineRelease(LateTill, Till);
+
+it('counts the timers and messages that will become dead letters, in all parts', async () => {
+  const { admin, chat, cluster, rollBack, runAll } = await start(LateTill);
+  const parts = await cluster.split();
+  await runAll('plan');
+  const keys = Array.from({ length: 250 }, (_, at) => `till-${at}`);
+  await cluster.during(Promise.all(keys.map((key) => call(chat, 'tills', key).run('plan'))));
+  await cluster.during(admin.pause('till'));
+  await cluster.during(call(chat, 'tills', STAYS).run('nudge'));
+  const preview = async (machine: string) => {
+    const [step] = await rollBack({ machines: [machine], isDryRun: true });
+    return step!.notes.filter((note) => /waiting/i.test(note));
+  };
+  expect(await preview('till')).toEqual([
+    'Waiting messages that become dead letters: 1 of remind',
+    expect.stringMatching(/timers .*: 1 of remind, the first at \S+$/),
+    expect.stringMatching(/timers .*: 1 of sell, /),
+  ]);
+  expect(await preview('tills')).toEqual([
+    expect.stringMatching(/timers .*: 252 of remind, .* keys such as "\S+", "\S+", "\S+"$/),
+    expect.stringMatching(/timers .*: 252 of sell, /),
+  ]);
+
+  // Stands for more entities than a leader can read in time.
+  for (const store of cluster.getReplica('chat').entities.stores.values()) {
+    vi.spyOn(store, 'scanTimers').mockImplementation(function* () {
+      for (;;) {
+        cluster.clock.advance(5);
+        yield [];
+      }
+    });
+  }
+  expect((await preview('tills')).at(-1)).toMatch(/^Not all .* of group chat .* time limit$/);
+
+  await rollBack();
+  await cluster.during(admin.resume('till'));
+  await cluster.pass(10_000, 100);
+  const failed = [...new Set(['chat', ...parts])].map(
+    (part) => cluster.getReplica(part).messages.status.failed,
+  );
+  expect(failed.reduce((sum, count) => sum + count)).toBe(3 + 2 * 252);
 });
 
 it('refuses after a migration, and names the way out', async () => {

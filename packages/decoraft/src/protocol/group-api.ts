@@ -140,6 +140,8 @@ export const GROUP_METHOD = {
   transfer: 'transfer',
   /** Unary, to the leader: takes a `RollbackRequest`, and returns its `RollbackStep`s. */
   rollBack: 'roll-back',
+  /** Unary, to the leader: takes a `StrandedRequest`, and returns a `StrandedReport`. */
+  findStrandedCalls: 'find-stranded-calls',
   /** Unary, to the leader: takes a `MachineRemovalRequest`. A preview returns `MachineContents`. */
   removeMachine: 'remove-machine',
   /** Unary, between nodes: throws `SchemaMismatch` unless the build can run these `MachineDefinition`s. */

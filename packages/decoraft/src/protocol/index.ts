@@ -360,5 +360,12 @@ export {
   writeFirstRun,
 } from './digests.js';
 export type { Rollback } from './group-settings.js';
-export type { RollbackRequest, RollbackStep } from './rollbacks.js';
+export {
+  addStrandedCalls,
+  type RollbackRequest,
+  type RollbackStep,
+  type StrandedCalls,
+  type StrandedReport,
+  type StrandedRequest,
+} from './rollbacks.js';
 export { readMany } from './read-many.js';

@@ -1,4 +1,5 @@
-/** The request and the response of `GROUP_METHOD.rollBack`. */
+/** The requests and the responses of `GROUP_METHOD.rollBack` and `findStrandedCalls`. */
+import type { MachineDefinition } from './group-settings.js';
 
 export interface RollbackRequest {
   /** Registered names. By default, the machines that the group's last deployment has changed. */
@@ -8,7 +9,7 @@ export interface RollbackRequest {
    * `newest` undoes a rollback, by default of all machines. A number must be one of the last four that have run.
    */
   readonly to?: number | 'newest' | undefined;
-  /** Only returns the steps. */
+  /** Only returns the steps. Their notes then also name the waiting timers and messages that would fail. */
   readonly isDryRun?: boolean | undefined;
 }
 
@@ -24,4 +25,43 @@ export interface RollbackStep {
   readonly notes: readonly string[];
   /** The reason why this step is impossible, with the way out. */
   readonly refusal?: string | undefined;
+}
+
+/** A part of a split group may be younger than the releases, so it receives their definitions from the root's report. */
+export type StrandedRequest = { readonly rollback: RollbackRequest } | Pick<StrandedReport, 'targets'>;
+
+/** Waiting calls of one command, which the release after a rollback cannot run. */
+export interface StrandedCalls {
+  readonly machine: string;
+  readonly command: string;
+  /** A step is a message from a workflow, which awaits the outcome. */
+  readonly kind: 'timer' | 'message' | 'step';
+  readonly count: number;
+  /** The log time at which the earliest of the calls is due. */
+  readonly dueMs: number;
+  /** The keys of a few receivers, if they are entities. */
+  readonly keys: readonly string[];
+}
+
+/** The result of the search in one part of a group. */
+export interface StrandedReport {
+  readonly calls: readonly StrandedCalls[];
+  /** False if the search has reached its time limit. */
+  readonly isComplete: boolean;
+  /** The releases after the rollback that lack or change a command. */
+  readonly targets: readonly MachineDefinition[];
+  /** The parts that have split from this one. */
+  readonly children: readonly string[];
+}
+
+/** Adds calls to the total of their command and kind. */
+export function addStrandedCalls(totals: Map<string, StrandedCalls>, calls: StrandedCalls): void {
+  const name = `${calls.machine} ${calls.command} ${calls.kind}`;
+  const { count = 0, dueMs = Infinity, keys = [] } = totals.get(name) ?? {};
+  totals.set(name, {
+    ...calls,
+    count: count + calls.count,
+    dueMs: Math.min(dueMs, calls.dueMs),
+    keys: [...new Set([...keys, ...calls.keys])].slice(0, 3),
+  });
 }

@@ -35,6 +35,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   remove: ADMIN,
   transfer: ADMIN,
   rollBack: ADMIN,
+  findStrandedCalls: ADMIN,
   removeMachine: ADMIN,
   configure: ADMIN,
   endSessions: ADMIN,

@@ -6,17 +6,27 @@ import {
   getErrorMessageWithoutCode,
   hasCode,
   NO_BYTES,
+  sleep,
   type Wait,
 } from '../../base/index.js';
 import {
+  addStrandedCalls,
   encodeProposal,
   getNodeName,
   GROUP_METHOD,
   type MachineDefinition,
   type RollbackRequest,
+  type StrandedCalls,
+  type StrandedReport,
+  type StrandedRequest,
 } from '../../protocol/index.js';
 import { type CallContext, type Caller, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
-import { planRollback, toActivatedOperations } from '../../state-machine/index.js';
+import {
+  mayStrandCalls,
+  planRollback,
+  searchStrandedCalls,
+  toActivatedOperations,
+} from '../../state-machine/index.js';
 import { getMemberIds } from '../common/members.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -26,11 +36,15 @@ import type { Duty } from './duty.js';
 
 /** A member that is down delays a rollback by at most this time. */
 const CHECK_TIMEOUT_MS = 500;
+/** The search for stranded calls lets other work run after each slice, and must end before its request times out. */
+const SEARCH_SLICE_MS = 10;
+const SEARCH_LIMIT_MS = 1_000;
 
 /** Switches machines to the releases that an operator has chosen, or that the root of a split group runs. */
 export class Rollbacks implements Duty {
   readonly methods: readonly Method[] = [
     { kind: 'unary', name: GROUP_METHOD.rollBack, handle: (payload, call) => this.#rollBack(payload, call) },
+    { kind: 'unary', name: GROUP_METHOD.findStrandedCalls, handle: (payload) => this.#findStranded(payload) },
     { kind: 'unary', name: GROUP_METHOD.checkMachines, handle: (payload) => this.#checkMachines(payload) },
     { kind: 'unary', name: GROUP_METHOD.activeMachines, handle: () => this.#listActive() },
   ];
@@ -72,7 +86,7 @@ export class Rollbacks implements Duty {
 
   async #rollBack(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const node = getLeaderNode(this.#host);
-    const request = readRequest(payload);
+    const request = checkRequest(decodeValue(payload));
     await node.reads.linearize();
     const { split } = node.replica;
     if (split.isChild) throw split.createRootError('roll back');
@@ -90,6 +104,41 @@ export class Rollbacks implements Duty {
       this.#host.ports.logger.log('warn', message, { principal: caller?.principal.id });
     }
     return encodeValue(steps);
+  }
+
+  async #findStranded(payload: Uint8Array): Promise<Uint8Array> {
+    const node = getLeaderNode(this.#host);
+    const request = Object(decodeValue(payload)) as StrandedRequest;
+    await node.reads.linearize();
+    const { replica } = node;
+    const definitions =
+      'targets' in request
+        ? request.targets
+        : planRollback(replica, checkRequest(request.rollback)).map(({ definition }) => definition);
+    const targets = definitions.filter((definition) => mayStrandCalls(replica, definition));
+    const found = await this.#search(node, targets);
+    const children = replica.split.state.children.map(({ group }) => group);
+    return encodeValue({ ...found, targets, children } satisfies StrandedReport);
+  }
+
+  async #search(
+    node: RaftNode,
+    targets: readonly MachineDefinition[],
+  ): Promise<Pick<StrandedReport, 'calls' | 'isComplete'>> {
+    const { clock } = this.#host.ports;
+    const totals = new Map<string, StrandedCalls>();
+    const startMs = clock.monotonicMs();
+    let sliceStartMs = startMs;
+    for (const call of searchStrandedCalls(node.replica, targets)) {
+      if (call) addStrandedCalls(totals, call);
+      if (clock.monotonicMs() - sliceStartMs < SEARCH_SLICE_MS) continue;
+      await sleep(clock, 0);
+      sliceStartMs = clock.monotonicMs();
+      // A node that no longer leads may have replaced or closed its state.
+      const mustEnd = getLeaderNode(this.#host) !== node || sliceStartMs - startMs > SEARCH_LIMIT_MS;
+      if (mustEnd) return { calls: [...totals.values()], isComplete: false };
+    }
+    return { calls: [...totals.values()], isComplete: true };
   }
 
   /** @throws DecoraftError `SchemaMismatch` if a member lacks the code, or the code refuses the state. */
@@ -153,8 +202,8 @@ export class Rollbacks implements Duty {
   }
 }
 
-function readRequest(payload: Uint8Array): RollbackRequest {
-  const request = Object(decodeValue(payload)) as RollbackRequest;
+function checkRequest(value: unknown): RollbackRequest {
+  const request = Object(value) as RollbackRequest;
   const { machines = [], to = 'newest' } = request;
   if (!Array.isArray(machines) || machines.some((name) => typeof name !== 'string'))
     throw new DecoraftError('InvalidArgument', 'machines must be an array of registered names');

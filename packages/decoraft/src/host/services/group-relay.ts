@@ -86,6 +86,7 @@ export class GroupRelay {
         endSessions,
         GROUP_METHOD.removeMachine,
         GROUP_METHOD.rollBack,
+        GROUP_METHOD.findStrandedCalls,
         GROUP_METHOD.repair,
         GROUP_METHOD.erase,
         GROUP_METHOD.holdCommands,

@@ -28,12 +28,15 @@ import {
   type ReportedCall,
   type RollbackRequest,
   type RollbackStep,
+  type StrandedReport,
+  type StrandedRequest,
   writeMessageSelection,
 } from '../../protocol/index.js';
 import { type ChannelOptions, ChannelPool, decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
 import { Eraser } from '../erasure/eraser.js';
 import type { DataReport, DataSubject, ErasureReport, ExportedData } from '../erasure/report.js';
 import { LeaderClient } from '../group/leader-client.js';
+import { noteStrandedCalls } from './rollback-preview.js';
 
 export interface ClusterAdminOptions extends ChannelOptions {
   /** Addresses of members, at least one of which must respond. */
@@ -65,6 +68,8 @@ interface MemberFaults {
 }
 
 const INFO_TIMEOUT_MS = 3_000;
+/** A part of a split group that is down delays the preview of a rollback by this time. */
+const SEARCH_TIMEOUT_MS = 3_000;
 
 const leaderTerm = ({ role, term }: GroupInfo): number => (role === 'leader' ? term : 0);
 
@@ -163,7 +168,25 @@ export class ClusterAdmin {
    *   after a migration; `SchemaMismatch` if a member lacks the release, or if its hooks refuse the state.
    */
   async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
-    return decodeValue(await this.#callLeader(GROUP_METHOD.rollBack, encodeValue(request))) as RollbackStep[];
+    const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;
+    const { nodes } = await this.survey();
+    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    const response = await this.#client.call(GROUP_METHOD.rollBack, encodeValue(request), {
+      addresses,
+      timeoutMs,
+    });
+    const steps = decodeValue(response) as readonly RollbackStep[];
+    if (!request.isDryRun || steps.every(({ from, to }) => from === to)) return steps;
+    const search = async (part: string, query: StrandedRequest): Promise<StrandedReport> => {
+      const options = { addresses, timeoutMs: SEARCH_TIMEOUT_MS };
+      const report = await this.#getLeader(part).call(
+        GROUP_METHOD.findStrandedCalls,
+        encodeValue(query),
+        options,
+      );
+      return decodeValue(report) as StrandedReport;
+    };
+    return noteStrandedCalls(steps, { group, rollback: request, search });
   }
 
   /** Counts what {@link removeMachine} would delete in this part of a group. Throws the same errors. */

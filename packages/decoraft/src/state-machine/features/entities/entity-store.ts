@@ -363,14 +363,33 @@ export class EntityStore {
     return this.#rows.timerCount;
   }
 
+  /** Yields the timers of each entity once. Wakes no entity, and entries may be applied between two entities. */
+  *scanTimers(): Generator<readonly (Timer & { readonly key: string })[], void> {
+    const machine = this.machine.id;
+    const seen = new Set<string>();
+    for (const key of this.#rows.scanScheduled(100)) {
+      const isWanted = !seen.has(key) && this.#options.ownership.holds(machine, key);
+      seen.add(key);
+      yield isWanted ? this.#readTimers(key).map((timer) => ({ ...timer, machine, key })) : [];
+    }
+  }
+
+  #readTimers(key: string): readonly Omit<Timer, 'machine'>[] {
+    const awake = this.#cache.get(key);
+    if (awake) return awake.header.timers;
+    const record = this.#rows.get(key);
+    return record ? decodeRecord(record).header.timers : [];
+  }
+
   /** Returns at least the `limit` timers that fire next, in any order. Wakes no entity. */
   listTimers(limit: number): readonly (Timer & { readonly key: string })[] {
     const keys = this.#rows
       .listScheduled(limit)
       .filter((key) => this.#options.ownership.holds(this.machine.id, key));
     return keys.flatMap((key) => {
-      const { header } = this.#cache.get(key) ?? decodeRecord(this.#rows.get(key)!);
-      const next = header.timers.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, limit);
+      const next = this.#readTimers(key)
+        .toSorted((one, other) => one.dueMs - other.dueMs)
+        .slice(0, limit);
       return next.map((timer) => ({ ...timer, machine: this.machine.id, key }));
     });
   }

@@ -117,6 +117,15 @@ export class EntityRows {
     return this.#list(DUE_TIME, limit).map(readKey);
   }
 
+  /** Like {@link listScheduled}, one page after another. Entries may be applied between two keys. */
+  *scanScheduled(pageSize: number): Generator<string, void> {
+    let rows = this.#list(DUE_TIME, pageSize);
+    while (rows.length > 0) {
+      yield* rows.map(readKey);
+      rows = this.#list(DUE_TIME, pageSize, `${rows.at(-1)}\0`);
+    }
+  }
+
   listOfSession(session: SessionId, limit: number): readonly string[] {
     const prefix = toPrefix(SESSION, session);
     return this.#list(prefix, limit).map(readKey);
