@@ -28,6 +28,7 @@ const { CartClient, CheckoutClient, connect, LobbyClient, OrderClient, Secret, S
 const ROUNDS_PER_PURCHASE = 10;
 const ROUND_PAUSE_MS = 100;
 
+const timeoutMs = 1_000 * Number(process.argv[2]);
 const totals = { calls: 0, slowestMs: 0, liveResults: 0, declined: 0, paid: [] as string[] };
 const customers: Customer[] = [];
 let isShopping = false;
@@ -55,8 +56,8 @@ class Customer {
   constructor(cluster: Client.Cluster, showId: string) {
     this.#cluster = cluster;
     this.#showId = showId;
-    this.#show = ShowClient.entities(cluster, 'shows').get(showId);
-    this.#lobby = LobbyClient.entities(cluster, 'lobbies').get(showId);
+    this.#show = ShowClient.entities(cluster, 'shows', { timeoutMs }).get(showId);
+    this.#lobby = LobbyClient.entities(cluster, 'lobbies', { timeoutMs }).get(showId);
   }
 
   async enter(waitingRunCount: number): Promise<void> {
@@ -119,7 +120,7 @@ class Customer {
   }
 
   async #checkOut(seat: string, card: string): Promise<Checkouts.CheckoutClient> {
-    const run = CheckoutClient.entities(this.#cluster, 'checkouts').get(crypto.randomUUID());
+    const run = CheckoutClient.entities(this.#cluster, 'checkouts', { timeoutMs }).get(crypto.randomUUID());
     await measure(this.#show.hold(seat));
     await measure(run.start(this.#showId, [seat], new Secret(card)));
     return run;
@@ -128,7 +129,7 @@ class Customer {
 
 async function readBooks(addresses: readonly string[]) {
   await using cluster = await connect(addresses, { secret: process.env['DECORAFT_SECRET'] });
-  const options = { consistency: 'linearizable' } as const;
+  const options = { consistency: 'linearizable', timeoutMs } as const;
   const { byStatus } = OrderClient.entities(cluster, 'orders', options);
   let page = await byStatus({ limit: 100 });
   const orders = [...page.items];

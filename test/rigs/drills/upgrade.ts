@@ -4,6 +4,8 @@
  * the old clients may fail, the books must balance, and the backup must restore moments of both versions.
  *
  * The first run builds rc.2 in the temporary folder, which takes some minutes.
+ * `--calls` is the number of calls after each step. `--timeout` is the time limit of a call, in seconds: raise it on a
+ * computer that has other work.
  */
 import { deepStrictEqual, doesNotMatch, equal, match } from 'node:assert';
 import { fork } from 'node:child_process';
@@ -15,6 +17,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
 import { createSecret, createToken } from 'decoraft/server';
 import { SHOWS } from '../../../examples/shop/src/catalog.js';
 import { FakeProvider } from '../../../examples/shop/src/payment-server.js';
@@ -26,10 +29,13 @@ import type { Requests } from './upgrade-client.js';
 type Books = Awaited<ReturnType<Requests['readBooks']>>;
 
 const WAITING_RUNS_PER_SHOW = 4;
-const CALLS_PER_PHASE = 300;
 /** Log time may differ by a second from the wall clock. */
 const CLOCK_MARGIN_MS = 1_200;
 
+const { values } = parseArgs({
+  options: { calls: { type: 'string', default: '300' }, timeout: { type: 'string', default: '10' } },
+});
+const callsPerStep = Number(values.calls);
 const root = mkdtempSync(join(tmpdir(), 'decoraft-upgrade-'));
 const oldProject = join(root, 'old');
 const newProject = join(root, 'new');
@@ -92,7 +98,7 @@ async function stopCleanly(id: string): Promise<void> {
 async function restart(id: string, project: string): Promise<void> {
   await stopCleanly(id);
   await start(id, project);
-  await callClient('awaitCalls', CALLS_PER_PHASE);
+  await callClient('awaitCalls', callsPerStep);
   report(`${id} runs ${project === oldProject ? 'rc.2' : 'this build'}.`);
 }
 
@@ -120,7 +126,7 @@ async function runOldVersion(): Promise<{ time: string; books: Books }> {
   for (const id of SHOWS.keys()) tokens[id] = await createToken({ secret, id });
   await callClient('enter', addresses, tokens, WAITING_RUNS_PER_SHOW);
   await callClient('start');
-  await callClient('awaitCalls', CALLS_PER_PHASE);
+  await callClient('awaitCalls', callsPerStep);
   await callClient('stop');
   await pause(CLOCK_MARGIN_MS);
   const moment = { time: new Date().toISOString(), books: await callClient('readBooks', addresses) };
@@ -138,7 +144,7 @@ async function upgrade(): Promise<void> {
   equal(await readSemantics(), '6,6,6');
   await followBlock(2);
   await until('all nodes follow semantics 7', async () => (await readSemantics()) === '7,7,7');
-  await callClient('awaitCalls', CALLS_PER_PHASE);
+  await callClient('awaitCalls', callsPerStep);
   const status = await shell(newProject, 'npx decoraft status');
   for (const name of ['carts', 'checkouts', 'lobbies', 'orders', 'shows'])
     match(status, new RegExp(`${name} \\(release 2`));
@@ -200,7 +206,7 @@ async function drill(): Promise<void> {
   await callClient('start');
   await upgrade();
   approvePayments();
-  await callClient('awaitCalls', CALLS_PER_PHASE);
+  await callClient('awaitCalls', callsPerStep);
   await callClient('stop');
   const books = await checkBooks();
   await callClient('leave');
@@ -235,7 +241,7 @@ const payments = createServer((request, response) => {
     () => response.destroy(),
   );
 }).listen(Number(paymentUrl.port), paymentUrl.hostname);
-const client = fork(new URL('upgrade-client.ts', import.meta.url), { cwd: oldProject });
+const client = fork(new URL('upgrade-client.ts', import.meta.url), [values.timeout], { cwd: oldProject });
 const clientExit = once(client, 'close');
 try {
   await drill();
