@@ -1,6 +1,6 @@
 /**
  * If all nodes start with a clock that is a month ahead, log time jumps, and the whole backup looks expired. A jump
- * cannot be told from a month of downtime, so neither counts towards the age of the objects.
+ * looks the same as a month of downtime, so neither counts towards the age of the objects.
  *
  * Jumps are marked in the store, where later leaders and restarted nodes find them. An idle group has no entries that
  * show the passing of time, so its uploader marks the current time instead.

@@ -190,7 +190,7 @@ export abstract class StateMachine {
    *
    * - `owner`: the user whose ID is the key.
    * - An {@link AccessRule}: the users that it accepts. After each command, it runs again for all subscribers.
-   * - `everybody`: all users that the {@link roles} allow. Without roles, that is no user.
+   * - `everybody`: all users that the {@link roles} allow. A method without roles stays closed.
    *
    * The first two make `['*']` the default of {@link roles}. Other users receive `PermissionDenied` for commands,
    * queries and events, and their open streams end with it. The steps of a workflow are checked for its starter.
