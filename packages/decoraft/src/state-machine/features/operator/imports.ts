@@ -23,6 +23,7 @@ import {
   BEGIN_IMPORT,
   type Call,
   checkStoredValue,
+  type ErasureRecord,
   findRowsSchema,
   findTableSchema,
   IMPORT_DATA,
@@ -46,7 +47,6 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { copyGraph } from '../../state/object-graph.js';
-import type { Erasures } from '../erasure/feature.js';
 import {
   authorizeOperator,
   findWriteObstacle,
@@ -64,6 +64,11 @@ type BeginArguments = readonly [machine: string, dumpedMs: number];
 type StoreArguments = readonly [machine: string, key: string, data: Secret, overwrites: boolean];
 type Fields = ImportedData & { readonly kind: 'fields' };
 type Rows = ImportedData & { readonly kind: 'rows' };
+
+/** The erasures that the group remembers. */
+interface Erasures {
+  readonly memory: { readonly forgottenUntilMs: number; readonly records: readonly ErasureRecord[] };
+}
 
 export class Imports implements Feature {
   readonly calls: SystemCalls = {
