@@ -51,6 +51,31 @@ export function listModuleFiles(specifier: string, directory: string) {
   };
 }
 
+/**
+ * Returns the files that each file of some programs imports at run time, without packages. Paths are absolute.
+ *
+ * @throws Error With the first problem, such as a syntax error.
+ */
+export function readImports(
+  programs: readonly string[],
+  directory: string,
+): ReadonlyMap<string, readonly string[]> {
+  const entry = programs.map((path) => `import ${JSON.stringify(path)};`).join('');
+  const options: BuildOptions = {
+    packages: 'external',
+    external: ['*.node'],
+    supported: {},
+    ignoreAnnotations: true,
+  };
+  const toAbsolute = (path: string): string => resolve(directory, path.replace(/ with \{.*/, ''));
+  return new Map(
+    Object.entries(build(entry, directory, options).metafile.inputs).map(([file, { imports }]) => [
+      toAbsolute(file),
+      imports.filter(({ external }) => !external).map(({ path }) => toAbsolute(path)),
+    ]),
+  );
+}
+
 export interface BundleOptions {
   readonly sourcePath: string;
   readonly exportedName: string;
@@ -120,7 +145,12 @@ export function bundleClass({
 
 function splitSourceMap(output: string, directory: string): Pick<Bundle, 'findSource' | 'text'> {
   const [text = '', encoded = ''] = output.split(INLINE_MAP);
-  const map = new SourceMap(JSON.parse(Buffer.from(encoded, 'base64').toString()) as SourceMapPayload);
+  const payload = JSON.parse(Buffer.from(encoded, 'base64').toString()) as SourceMapPayload;
+  // A source is a URL, in which some characters are escaped.
+  const sources = payload.sources.map((url) =>
+    resolve(directory, url.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent)),
+  );
+  const map = new SourceMap({ ...payload, sources });
   return {
     text,
     findSource(line, column) {
@@ -128,9 +158,7 @@ function splitSourceMap(output: string, directory: string): Pick<Bundle, 'findSo
       if (!('generatedLine' in entry) || entry.generatedLine !== line) return undefined;
       // The bundler maps some of its own tokens to the start of the file.
       if (entry.originalLine === 0 && entry.originalColumn === 0) return undefined;
-      // A source is a URL, in which some characters are escaped.
-      const path = entry.originalSource.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent);
-      return { path: resolve(directory, path), line: entry.originalLine + 1 };
+      return { path: entry.originalSource, line: entry.originalLine + 1 };
     },
   };
 }
@@ -156,7 +184,7 @@ function build(contents: string, directory: string, options: BuildOptions) {
       keepNames: true,
       target: 'es2022',
       // A replica cannot wait for a release.
-      supported: { 'top-level-await': false },
+      supported: options.supported ?? { 'top-level-await': false },
       metafile: true,
       write: false,
       logLevel: 'silent',

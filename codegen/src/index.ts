@@ -17,6 +17,7 @@
  *   `bundler.ts`. `evolution.ts` compares the classes with the lock and the releases.
  * - `write-files.ts`: output files, stale files, files without a source.
  */
+export { readImports } from './bundler.js';
 export type { ServedClass } from './emit/openapi.js';
 export { createGenerator, generate, generateOpenApi, type Generator } from './generate.js';
 export { compareWith, type Comparison } from './lock/compare.js';
@@ -43,7 +44,7 @@ export {
   removeUnusedModules,
   writeRelease,
 } from './releases/keep.js';
-export { type Build, isReleased } from './releases/plan.js';
+export { type Build, hasDraft, isReleased } from './releases/plan.js';
 export { type KeptCode, parseReleasePath, readDraft, type ReleaseFile } from './releases/release-file.js';
 export { readRetired, type ReleaseName, retire } from './releases/retired.js';
 export { listSharedModules } from './releases/shared-modules.js';

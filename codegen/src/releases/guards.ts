@@ -15,7 +15,7 @@
  */
 import { ts } from 'ts-morph';
 import { emitPoolSave, findRandomPool } from './random-pools.js';
-import { findLeafFunctions, findTightLoop } from './tight-loops.js';
+import { findTightLoop } from './tight-loops.js';
 
 export interface Insertion {
   /** An offset in the text of the file. */
@@ -77,15 +77,16 @@ interface Guard {
 /**
  * Returns the insertions for statements of JavaScript, in the order of the text. The nodes need their parents.
  *
+ * @param leaves The functions that need no guard: see `findLeafFunctions`.
  * @param isOwn Whether a node comes from the user's project. The `TypeError` of a library reports a wrong use.
  * @throws Error If the code uses a name that the guards need.
  */
 export function planGuards(
   statements: readonly ts.Statement[],
+  leaves: ReadonlySet<ts.Node>,
   isOwn: (node: ts.Node) => boolean,
 ): readonly Insertion[] {
   const insertions: Insertion[] = [];
-  const leaves = findLeafFunctions(statements);
   let poolCount = 0;
   const visit = (node: ts.Node): void => {
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))

@@ -90,6 +90,7 @@ function writeDraft(path: string, { text }: KeptCode): void {
 
 /** A release keeps its file when a comment moves the lines of its source, but breakpoints need the new lines. */
 function writeLines(build: Build, { text }: KeptCode): void {
+  if (build.releases.length === 0) return;
   const { code, lines, sources } = joinLines(parseCode(text).lines);
   const file = {
     path: `${build.root}/${getLinesPath(code)}`,

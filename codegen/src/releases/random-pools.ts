@@ -6,7 +6,7 @@ import { ts } from 'ts-morph';
 import { isAssigned, isPropertyName, listOwnNodes } from './syntax.js';
 
 /** The bundler may append a number to a name. uuid's `v7` counts on from the bytes of `options.rng`. */
-const DRAWS_BYTES = /\b(?:getRandomValues|randomFillSync|randomBytes)\d*\b|\.rng\b/;
+export const DRAWS_BYTES = /\b(?:getRandomValues|randomFillSync|randomBytes)\d*\b|\.rng\b/;
 
 export interface RandomPool {
   /** The variables of the module that the function assigns. */

@@ -1,11 +1,16 @@
 /**
  * Converts a bundle into the script of a release: the body of a function with guards, and the source of each
  * line. Decoraft's `source-lines.ts` describes the format, and runs the script.
+ *
+ * Most of a bundle belongs to packages, which are the same for all classes and after each edit. So each module is
+ * converted by itself, and the results for packages are kept.
  */
 import { ts } from 'ts-morph';
 import { type Bundle, RELEASE, type SourceLine } from '../bundler.js';
 import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
 import { planTracking } from './generators.js';
+import { DRAWS_BYTES } from './random-pools.js';
+import { findLeafFunctions, type FunctionUses, readFunctionUses } from './tight-loops.js';
 
 export interface Script extends MappedCode {
   /** The statements that must stay at the top level of the release. */
@@ -26,35 +31,141 @@ export interface Line {
   readonly parts: readonly (SourceLine & { readonly column: number })[];
 }
 
+type SourceFinder = Pick<Bundle, 'findSource'>;
+
+/** Whole statements of a bundle. */
+interface Module {
+  readonly file: ts.SourceFile;
+  /** The last conversion, and all that it depends on in addition to the text. */
+  converted?: { readonly key: string; readonly code: GuardedCode };
+  uses?: FunctionUses;
+}
+
+interface GuardedCode {
+  readonly insertions: readonly Insertion[];
+  readonly body: readonly Line[];
+}
+
+/** The bundler starts each module with a comment that has its path. */
+const MODULE_START = /(?<=\n\n)(?=\/\/ .+\.\w+\n)/;
+const INSTALLED = /^\/\/ .*node_modules\//;
+/** A syntax tree takes about fifty times the memory of its text. */
+const MAX_KEPT_CHARACTERS = 3_000_000;
+
+/** The modules of packages, by their text. */
+const kept = new Map<string, Module>();
+let keptCharacters = 0;
+
 /** @param tracksGenerators True for a workflow: see `generators.ts`. */
 export function toScript(bundle: Bundle, tracksGenerators = false): Script {
-  const file = ts.createSourceFile('bundle.js', bundle.text, ts.ScriptTarget.Latest, true);
-  const imports = file.statements.filter(ts.isImportDeclaration);
-  const exported = file.statements.find(ts.isExportDeclaration)!;
+  const modules = splitModules(bundle.text);
+  const statements = modules.flatMap(({ file }) => file.statements);
+  const imports = statements.filter(ts.isImportDeclaration);
+  const exported = statements.find(ts.isExportDeclaration)!;
   const className = (exported.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
-  const guards = planGuards(
-    file.statements.filter((node) => !isBundlerHelper(node, bundle)),
-    (node) => findSource(node, bundle)?.path.includes('/node_modules/') === false,
+  const converted = convertModules(modules, bundle, tracksGenerators);
+  const helpers = emitGuardHelpers(converted.flatMap(({ insertions }) => insertions));
+  const omitted = imports.filter(isReleaseImport).flatMap(listImportedNames);
+  const head = [...helpers, ...omitted.map((name) => `var ${name};`)];
+  const lines: Line[] = [
+    ...head.map((text) => ({ text: `${text}\n`, parts: [] })),
+    ...converted.flatMap(({ body }) => body),
+    { text: `return ${className};`, parts: [] },
+  ];
+  return {
+    imports: imports.filter((node) => !isReleaseImport(node)),
+    code: lines.map(({ text }) => text).join(''),
+    ...encodeLines(lines),
+  };
+}
+
+function splitModules(text: string): readonly Module[] {
+  // The guard of a random pool depends on the variables and pools of the whole bundle.
+  if (DRAWS_BYTES.test(text)) return [parseModule(text)];
+  if (keptCharacters > MAX_KEPT_CHARACTERS) {
+    kept.clear();
+    keptCharacters = 0;
+  }
+  const modules = text.split(MODULE_START).map((part) => kept.get(part) ?? parseModule(part));
+  // A template literal may contain text that looks like the start of a module.
+  const hasErrors = modules.some(
+    ({ file }) => (Reflect.get(file, 'parseDiagnostics') as unknown[]).length > 0,
   );
+  return hasErrors ? [parseModule(text)] : modules;
+}
+
+function parseModule(text: string): Module {
+  // A slice of a string would keep its whole bundle in memory.
+  const copy = structuredClone(text);
+  const module = { file: ts.createSourceFile('bundle.js', copy, ts.ScriptTarget.Latest, true) };
+  if (INSTALLED.test(copy)) {
+    kept.set(copy, module);
+    keptCharacters += copy.length;
+  }
+  return module;
+}
+
+function convertModules(
+  modules: readonly Module[],
+  bundle: Bundle,
+  tracksGenerators: boolean,
+): readonly GuardedCode[] {
+  let lineCount = 0;
+  const placed = modules.map((module) => {
+    const firstLine = lineCount;
+    lineCount += module.file.getLineStarts().length - 1;
+    const finder: SourceFinder = {
+      findSource: (line, column) => bundle.findSource(firstLine + line, column),
+    };
+    const guarded = module.file.statements.filter((node) => !isBundlerHelper(node, finder));
+    module.uses ??= readFunctionUses(guarded);
+    return { module, finder, guarded, uses: module.uses };
+  });
+  const allUses = placed.map(({ uses }) => uses);
+  return placed.map(({ finder, guarded, module, uses }) => {
+    const { file } = module;
+    const leaves = findLeafFunctions(uses, allUses);
+    // Another version or copy of a package may have the same code at other places.
+    const places = file
+      .getLineStarts()
+      .slice(1)
+      .map((_, line) => finder.findSource(line, Infinity));
+    const paths = new Set(places.map((place) => place?.path));
+    const key = JSON.stringify([
+      tracksGenerators,
+      leaves.map(({ pos }) => pos),
+      [...paths],
+      places.map((place) => place?.line),
+    ]);
+    if (module.converted?.key !== key) {
+      const guards = planGuards(guarded, new Set(leaves), (node) => isOwnCode(node, finder));
+      module.converted = { key, code: insertGuards(file, finder, guards, tracksGenerators) };
+    }
+    return module.converted.code;
+  });
+}
+
+function insertGuards(
+  file: ts.SourceFile,
+  finder: SourceFinder,
+  guards: readonly Insertion[],
+  tracksGenerators: boolean,
+): GuardedCode {
   const tracking = planTracking(tracksGenerators ? file.statements : []);
   const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(
     (one, other) => one.position - other.position,
   );
   const removed = new Set([...findNeedlessNaming(file), ...tracking.omitted]);
   // The bundler gives each of these statements lines of its own.
-  const moved = [...imports, exported].map((node) => ({ start: node.getStart(), end: node.end }));
+  const moved = file.statements
+    .filter((node) => ts.isImportDeclaration(node) || ts.isExportDeclaration(node))
+    .map((node) => ({ start: node.getStart(), end: node.end }));
   const starts = file.getLineStarts();
-  const body = readLines(file, bundle, insertions, removed).filter(
+  const body = readLines(file, finder, insertions, removed).filter(
     (_, at) => !moved.some(({ end, start }) => starts[at]! >= start && starts[at]! < end),
   );
-  const omitted = imports.filter(isReleaseImport).flatMap(listImportedNames);
-  const head = [...emitGuardHelpers(insertions), ...omitted.map((name) => `var ${name};`)];
-  const lines = [...head.map((text): Line => ({ text: `${text}\n`, parts: [] })), ...body];
-  return {
-    imports: imports.filter((node) => !isReleaseImport(node)),
-    code: `${lines.map(({ text }) => text).join('')}return ${className};`,
-    ...encodeLines(lines),
-  };
+  // The empty line after the last line break belongs to the next module.
+  return { insertions, body: body.filter(({ text }) => text !== '') };
 }
 
 export function listImportedNames({ importClause }: ts.ImportDeclaration): readonly string[] {
@@ -68,20 +179,25 @@ function isReleaseImport({ moduleSpecifier }: ts.ImportDeclaration): boolean {
 }
 
 /** Functions such as `__name` always end, so they need guards only if they can catch a fault. */
-function isBundlerHelper(node: ts.Statement, bundle: Bundle): boolean {
+function isBundlerHelper(node: ts.Statement, finder: SourceFinder): boolean {
   const text = node.getText();
-  return text.startsWith('var __') && !text.includes('try {') && !findSource(node, bundle);
+  return text.startsWith('var __') && !text.includes('try {') && !findSource(node, finder);
 }
 
-function findSource(node: ts.Node, bundle: Bundle): SourceLine | undefined {
+function isOwnCode(node: ts.Node, finder: SourceFinder): boolean {
+  const source = findSource(node, finder);
+  return source !== undefined && !/[\\/]node_modules[\\/]/.test(source.path);
+}
+
+function findSource(node: ts.Node, finder: SourceFinder): SourceLine | undefined {
   const { character, line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart());
-  return bundle.findSource(line, character);
+  return finder.findSource(line, character);
 }
 
 /** Returns the lines of a bundle with the insertions. Inserted text has the source of the token before it. */
 function readLines(
   file: ts.SourceFile,
-  bundle: Bundle,
+  finder: SourceFinder,
   insertions: readonly Insertion[],
   omitted: ReadonlySet<number>,
 ): readonly Line[] {
@@ -94,7 +210,7 @@ function readLines(
       if (omitted.has(start + index) && token !== '\n') continue;
       // The engine may report a property at its dot, but the bundler maps only its name.
       const column = token === '.' ? index + 1 : index;
-      const source = token.trim() === '' ? undefined : bundle.findSource(at, column);
+      const source = token.trim() === '' ? undefined : finder.findSource(at, column);
       const last = parts.at(-1);
       if (source && (source.line !== last?.line || source.path !== last.path))
         parts.push({ ...source, column: last ? text.length : 0 });

@@ -68,10 +68,11 @@ interface Closure {
 
 export class FingerprintReader {
   readonly #project: Project;
-  readonly #modules = new OpaqueModules();
+  readonly #modules: OpaqueModules;
 
   constructor(project: Project) {
     this.#project = project;
+    this.#modules = new OpaqueModules(project);
   }
 
   read({ classes }: ClassChain, machine: Machine): CodeModel {

@@ -1,7 +1,7 @@
 /** Modules without TypeScript sources: packages, JavaScript and JSON. A fingerprint covers all their files. */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { hashSource, type Sources } from 'decoraft/internal/protocol';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
 import { ts } from 'ts-morph';
@@ -20,8 +20,23 @@ export interface OpaqueModule {
 
 const INSTALLED = '/node_modules/';
 
+interface ReadModule extends OpaqueModule {
+  /** Set for an installed package. Returns whether its version and its files are unchanged. */
+  readonly isCurrent?: (() => boolean) | undefined;
+}
+
+const modulesByProject = new WeakMap<object, Map<string, ReadModule>>();
+
+/** The modules of one run of the generator. */
 export class OpaqueModules {
-  readonly #known = new Map<string, OpaqueModule>();
+  readonly #known: Map<string, ReadModule>;
+
+  /** @param project Later runs with this project read only those installed packages again that have changed. */
+  constructor(project: object) {
+    const earlier = [...(modulesByProject.get(project) ?? [])];
+    this.#known = new Map(earlier.filter(([, module]) => module.isCurrent?.()));
+    modulesByProject.set(project, this.#known);
+  }
 
   /** @param importer An absolute path. */
   read(specifier: string, importer: string): OpaqueModule {
@@ -31,11 +46,17 @@ export class OpaqueModules {
   }
 }
 
-function readModule(specifier: string, importer: string): OpaqueModule {
+function readModule(specifier: string, importer: string): ReadModule {
   try {
     const { packages, paths } = listModuleFiles(specifier, dirname(importer));
     const own = paths.filter((path) => !path.includes(INSTALLED));
     const names = own.length === 0 ? [getPackageName(specifier)] : own;
+    const readStamp = (): string =>
+      [
+        ...names.map((name) => readSource(name, importer)),
+        ...paths.map((path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs),
+      ].join();
+    const stamp = readStamp();
     const hashes = paths.map((path) => {
       const text = readFileSync(path, 'utf8');
       return digest(
@@ -50,6 +71,7 @@ function readModule(specifier: string, importer: string): OpaqueModule {
       sources: Object.fromEntries(names.map((name) => [name, readSource(name, importer)])),
       packages,
       fault: undefined,
+      isCurrent: own.length === 0 ? () => readStamp() === stamp : undefined,
     };
   } catch (thrown) {
     return { hash: '', sources: {}, packages: [], fault: getErrorMessage(thrown) };
