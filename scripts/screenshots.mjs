@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PAYMENT_PORT, PEERS } from '../examples/shop/dist/addresses.js';
+import { PAYMENT_PORT } from '../examples/shop/dist/addresses.js';
 import shopNodes from '../examples/shop/dist/dev-nodes.js';
 import { CheckoutClient } from '../examples/shop/dist/generated/checkout.client.js';
 import { ShowClient } from '../examples/shop/dist/generated/show.client.js';
@@ -19,6 +19,7 @@ import { until } from '../test/support/node-process.js';
 import { findChromium, Page } from '../test/web/chromium.js';
 import { ROOT } from './workspace.mjs';
 
+const PEERS = { a: '127.0.0.1:2140', b: '127.0.0.1:2141', c: '127.0.0.1:2142' };
 const WAIT_LIMIT_MS = 180_000;
 const MIN_HEIGHT = 640;
 
@@ -27,7 +28,7 @@ const chromium =
 const secret = createSecret();
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-screenshots-'));
 const provider = createPaymentServer().listen(PAYMENT_PORT, '127.0.0.1');
-const nodes = await Promise.all(shopNodes.map(startShopNode));
+const nodes = await Promise.all(Object.keys(PEERS).map(startShopNode));
 const backend = await connect(Object.values(PEERS), { secret });
 const page = await Page.open(chromium, `http://${PEERS.a}/console`);
 try {
@@ -45,9 +46,10 @@ try {
   rmSync(directory, { recursive: true });
 }
 
-function startShopNode(options) {
+function startShopNode(id) {
+  const [options] = shopNodes;
   const machines = { ...options.machines, queues: new Queues(), cron: new CronJobs() };
-  return startNode({ ...options, machines, secret, dataDir: join(directory, options.id) });
+  return startNode({ ...options, id, peers: PEERS, machines, secret, dataDir: join(directory, id) });
 }
 
 /** Two checkouts succeed. Then the payment provider has an outage. */

@@ -138,7 +138,7 @@ async function startTutorial() {
   execFileSync('bash', ['-ec', `${init}\n${copy}`], { cwd: clone });
   for (const [path, text] of savedFiles(TUTORIAL)) writeFileSync(join(project, path), text);
 
-  const { page, payments, ...peers } = await freePeers(['a', 'b', 'c', 'page', 'payments']);
+  const { page, payments, ...peers } = await freePeers(['dev', 'page', 'payments']);
   const addresses = `export const PEERS = ${JSON.stringify(peers)}, PAYMENT_PORT = ${payments!.split(':')[1]};`;
   writeFileSync(join(project, 'src/addresses.ts'), addresses);
   const proxy = later(await startProxy(`http://${payments}`));
@@ -189,6 +189,8 @@ async function startProcesses() {
   );
   const program = [inRepository('test/examples/shop-node.mjs')];
   const cluster = later(await ProcessCluster.start({ program, more: { origins: [server.origin] } }));
-  code = code.replaceAll(/127\.0\.0\.1:214(\d)/g, (_, at: string) => cluster.addresses[Number(at)]!);
+  // The page lists only the node of development.
+  const peers = cluster.addresses.map((address, at) => `node${at}: "${address}"`);
+  code = code.replace(/dev: ?["'`]127\.0\.0\.1:2140["'`]/, peers.join());
   return { cluster, url: server.origin };
 }

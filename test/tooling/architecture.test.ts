@@ -181,8 +181,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
   'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen'],
-  // Fastify reports the end of a handler there.
-  'node:diagnostics_channel': ['collections'],
+  // Fastify reports the end of a handler there, and a node announces itself to `decoraft dev`.
+  'node:diagnostics_channel': ['collections', 'server', 'cli'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
@@ -198,7 +198,9 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],
   'node:http': ['rpc'],
-  'node:net': ['rpc'],
+  // `decoraft dev` sends lines to its nodes through a local socket.
+  'node:net': ['rpc', 'cli'],
+  'node:readline': ['cli'],
   'node:cluster': ['rpc'],
   // The parser of CSV is a stream.
   'node:stream': ['rpc', 'cli'],

@@ -1,5 +1,5 @@
 import { Option } from 'commander';
-import { getErrorMessage, systemClock, type Timer } from 'decoraft/internal/base';
+import { getErrorMessage } from 'decoraft/internal/base';
 import {
   createGenerator,
   DEFAULT_PATTERNS,
@@ -24,6 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { DevLoop, type DevProgram } from './dev-loop.js';
 import { reportProblems, reportStale, reportWritten } from './report.js';
 import {
   type CliCommand,
@@ -274,48 +275,41 @@ function listDirectories(directory: string): readonly string[] {
   }
 }
 
-/** Editors write a file in several steps; changes within this time count as one. */
-const DEBOUNCE_MS = 40;
-
 interface WatchOptions {
   /** Filters the changed paths. `inputs` are the files that the generator has last read. */
   readonly isRelevant?: (path: string, inputs: readonly string[]) => boolean;
-  /** Called after each run without problems, when all files are written. */
-  readonly onGenerated?: () => void;
+  readonly program?: DevProgram;
 }
 
 /** Generates now, and after every change in the working directory or to an input file, until interrupted. */
 export async function generateOnChange(
   generator: Generator,
   terminal: Terminal,
-  { isRelevant = () => true, onGenerated }: WatchOptions = {},
+  { isRelevant = () => true, program }: WatchOptions = {},
 ): Promise<void> {
-  let timer: Timer | undefined;
   let inputs: readonly string[] = [];
   const watcher = new TreeWatcher({
     changed: (path) => {
-      if (!isRelevant(path, inputs)) return;
-      timer?.cancel();
-      timer = systemClock.after(DEBOUNCE_MS, generateOnce);
+      if (isRelevant(path, inputs)) loop.changed(path);
     },
     failed: (error) => terminal.printError(`cannot watch for changes: ${getErrorMessage(error)}`),
   });
-  const generateOnce = (): void => {
-    try {
-      const result = generator.generate();
+  const loop = new DevLoop(generator, {
+    generated(result) {
       inputs = result.inputs;
-      watcher.ignore([...result.files.map(({ path }) => path), ...result.orphans]);
+      if (result.problems.length === 0)
+        watcher.ignore([...result.files.map(({ path }) => path), ...result.orphans]);
       watcher.watchFiles(inputs);
-      if (write(result, terminal) === EXIT.done) onGenerated?.();
-    } catch (error) {
-      // Keep watching: the next change may fix the error.
-      terminal.printError(`generate: ${getErrorMessage(error)}`);
-    }
-  };
+      reportProblems(result, terminal);
+    },
+    written: (result, written) => reportWritten(result, written, terminal),
+    offered: (names) => terminal.print(`Switching to the new code of ${names.join(', ')}`),
+    failed: (message) => terminal.printError(`error: ${message}`),
+  });
   watcher.watchTree(terminal.cwd);
-  generateOnce();
+  await loop.run(program);
   terminal.print('Watching for changes; press Ctrl+C to stop.');
   await terminal.untilInterrupted();
-  timer?.cancel();
   watcher.close();
+  await loop.close();
 }

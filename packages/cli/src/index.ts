@@ -10,6 +10,7 @@
  * - `release/` keeps code as releases, and finds earlier code in git.
  * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of
  *   simulations.
+ * - `dev-loop.ts` brings a saved file to running nodes, for `dev.ts` and `vite.ts`.
  * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.
  *
  * Commands only print; `@decoraft/codegen`, `decoraft/testing` and `decoraft/server` do the work.

@@ -33,7 +33,7 @@ export const initCommand: CliCommand<InitOptions> = {
       )
       .option(
         '--react',
-        'Create a React page with live state instead, which Vite serves together with three nodes.',
+        'Create a React page with live state instead, which Vite serves together with a node.',
       )
       .option('--docker', 'Add a Dockerfile, and compose.yaml with three nodes.')
       .option(
@@ -101,10 +101,10 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
     ...(readManifest().isReleased ? [...enter, '  npm install'] : [create, ...enter]),
     '  npm test            tests the machine with simulated faults',
     ...(isReact
-      ? ['  npm start           serves the page and runs three nodes']
+      ? ['  npm start           serves the page and runs a node']
       : [
           '  npm start           starts a cluster of three nodes on this machine',
-          '  npm run dev         does the same, and restarts the nodes when you save a file',
+          '  npm run dev         starts one node, which runs your new code when you save a file',
           '  npm run client      calls the cluster; run it in another terminal',
         ]),
   ];

@@ -1,27 +1,35 @@
-/** Runs nodes inside a dev server, and restarts them with new code and the same state. */
+/** Runs nodes inside a dev server, for `dev-loop.ts`. */
 import { getErrorMessage } from 'decoraft/internal/base';
+import type { CurrentDrafts } from 'decoraft/internal/server';
 import type { DecoraftNode, NodeOptions } from 'decoraft/server';
+import { resolve } from 'node:path';
+import type { DevProgram, ImportGraph } from './dev-loop.js';
+
+interface LoadedModule {
+  readonly file: string | null;
+  readonly importedModules: ReadonlySet<LoadedModule>;
+}
 
 /** The parts of vite's dev server that load server code. */
 export interface ModuleServer {
   readonly resolvedUrls: { readonly local: readonly string[] } | null;
   readonly environments: {
     readonly ssr: {
-      readonly moduleGraph: { getModulesByFile(path: string): unknown; invalidateAll(): void };
+      readonly moduleGraph: {
+        getModulesByFile(path: string): ReadonlySet<LoadedModule> | undefined;
+        invalidateAll(): void;
+      };
     };
   };
   ssrLoadModule(path: string): Promise<Record<string, unknown>>;
 }
 
-export class DevNodes {
+export class DevNodes implements DevProgram {
   readonly #server: ModuleServer;
   readonly #entry: string;
   readonly #secret: string | undefined;
   readonly #print: (line: string) => void;
   #nodes: readonly DecoraftNode[] = [];
-  /** Restarts run one after the other. Never rejects. */
-  #queue: Promise<unknown> = Promise.resolve();
-  #isClosed = false;
 
   /** @param entry Absolute path of the module that exports the options of the nodes. */
   constructor(
@@ -38,24 +46,31 @@ export class DevNodes {
 
   /** Whether the nodes run code from this file. */
   uses(path: string): boolean {
-    return (
-      this.#server.environments.ssr.moduleGraph.getModulesByFile(path.replaceAll('\\', '/')) !== undefined
-    );
+    return this.#findModules(path).length > 0;
+  }
+
+  #findModules(path: string): readonly LoadedModule[] {
+    return [
+      ...(this.#server.environments.ssr.moduleGraph.getModulesByFile(path.replaceAll('\\', '/')) ?? []),
+    ];
+  }
+
+  readGraph(): ImportGraph | undefined {
+    if (this.#nodes.some(({ raft }) => raft.groupStatus.phase === 'stopped')) return undefined;
+    const listImports = (path: string): readonly string[] =>
+      this.#findModules(path)
+        .flatMap(({ importedModules }) => [...importedModules])
+        .flatMap(({ file }) => (file === null ? [] : resolve(file)));
+    return { entries: [this.#entry], listImports };
+  }
+
+  async offer(drafts: CurrentDrafts): Promise<void> {
+    const { offerDrafts } = await import('decoraft/internal/server');
+    for (const node of this.#nodes) offerDrafts(node, drafts);
   }
 
   /** If the new code does not load, rejects and leaves the nodes running. */
-  restart(): Promise<void> {
-    const restarted = this.#queue.then(() => (this.#isClosed ? undefined : this.#restart()));
-    this.#queue = restarted.catch(() => undefined);
-    return restarted;
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    await (this.#queue = this.#queue.then(() => this.#stop()));
-  }
-
-  async #restart(): Promise<void> {
+  async restart(): Promise<void> {
     const { CONSOLE_SERVICE, startNode } = await import('decoraft/internal/server');
     this.#server.environments.ssr.moduleGraph.invalidateAll();
     const { default: all } = await this.#server.ssrLoadModule(this.#entry);
@@ -64,7 +79,7 @@ export class DevNodes {
         `the default export of ${this.#entry} must be an array with the startNode options of each node`,
       );
     const wasRunning = this.#nodes.length > 0;
-    await this.#stop();
+    await this.stop();
     const origins = (this.#server.resolvedUrls?.local ?? []).map((url) => new URL(url).origin);
     const results = await Promise.allSettled(
       all.map((options: NodeOptions) =>
@@ -88,7 +103,7 @@ export class DevNodes {
     throw new Error(`a node did not start: ${getErrorMessage(cause)}\n    ${remedy}`, { cause });
   }
 
-  async #stop(): Promise<void> {
+  async stop(): Promise<void> {
     const replicas = this.#nodes.flatMap(({ groups }) => [...groups.values()]);
     await Promise.allSettled(replicas.map((raft) => raft.close({ handOver: false })));
     await Promise.allSettled(this.#nodes.map((node) => node.close()));

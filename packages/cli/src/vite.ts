@@ -5,13 +5,11 @@
  * dev server, after every change of an input file. Problems appear in the terminal and the browser overlay,
  * and fail a build. Also makes vite and vitest compile decorators, and can run nodes in the dev server.
  */
-import { getErrorMessage, systemClock, type Timer } from 'decoraft/internal/base';
 import {
   createGenerator,
   findLockPath,
   type GenerateOptions,
   type GenerateResult,
-  keepDrafts,
   type Problem,
   writeFiles,
 } from '@decoraft/codegen';
@@ -19,6 +17,7 @@ import { createSecret } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readEnvFile } from './credentials.js';
+import { DevLoop } from './dev-loop.js';
 import { describeProblem } from './report.js';
 import { type DevUser, type Middleware, serveTokens } from './vite-login.js';
 import { DevNodes, type ModuleServer } from './vite-nodes.js';
@@ -77,7 +76,7 @@ export interface DecoraftPlugin {
   readonly enforce: 'pre';
   config(): { oxc: { decorator: { legacy: true } }; ssr: { external: string[] } };
   configResolved(config: ViteConfig): void;
-  configureServer(server: ViteServer): void;
+  configureServer(server: ViteServer): Promise<void>;
   buildStart(this: BuildContext): void;
   buildEnd(): Promise<void>;
 }
@@ -119,8 +118,8 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   readonly cwd?: string;
   /**
    * A module, relative to vite's `root`, whose default export is an array of `startNode` options. The dev
-   * server runs these nodes, allows its pages to connect, and restarts the nodes with their state when their
-   * code changes. Their secret is `DECORAFT_SECRET`, from the environment or from `.env`.
+   * server runs these nodes, allows its pages to connect, and gives the nodes the new code when you save a
+   * file. Their secret is `DECORAFT_SECRET`, from the environment or from `.env`.
    */
   readonly nodes?: string;
   /**
@@ -130,9 +129,6 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
    */
   readonly users?: readonly DevUser[];
 }
-
-/** Editors write a file in several steps; changes within this time count as one. */
-const DEBOUNCE_MS = 40;
 
 /** Creates the plugin. It starts when vite has resolved its configuration. */
 export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
@@ -178,12 +174,10 @@ class Run {
   #inputs: ReadonlySet<string> = new Set();
   #outputs: ReadonlySet<string> = new Set();
   #error: ViteError | undefined;
-  #timer: Timer | undefined;
+  #loop: DevLoop | undefined;
   readonly #nodesPath: string | undefined;
   readonly #users: readonly DevUser[] | undefined;
   #nodes: DevNodes | undefined;
-  #areNodesOutdated = true;
-  #generated = '';
 
   constructor(config: ViteConfig, { cwd = '.', nodes, users, ...options }: DecoraftOptions) {
     this.#config = config;
@@ -202,74 +196,61 @@ class Run {
     return { result, error, warnings: result.warnings.map((warning) => toViteWarning(warning, this.#cwd)) };
   }
 
-  serve(server: ViteServer): void {
+  async serve(server: ViteServer): Promise<void> {
+    const { logger } = this.#config;
+    const loop = new DevLoop(this.#generator, {
+      generated: (result) => this.#report(server, result),
+      offered: (names) => logger.info(`${PLUGIN_NAME}: switching to the new code of ${names.join(', ')}`),
+      failed: (message) => {
+        logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
+        this.#updateOverlay(server, { plugin: PLUGIN_NAME, message });
+      },
+    });
+    this.#loop = loop;
     server.watcher.add([this.#cwd]);
     server.watcher.on('all', (event, path) => {
       const file = resolve(this.#config.root, path);
-      if (this.#nodes?.uses(file) && !this.#outputs.has(file)) this.#areNodesOutdated = true;
-      else if (!this.#isRelevant(event, file)) return;
-      this.#timer?.cancel();
-      this.#timer = systemClock.after(DEBOUNCE_MS, () => this.#generateFor(server));
+      if (this.#isRelevant(event, file)) loop.changed(file);
     });
     // Pages opened later show the current problem, too.
     server.ws.on('connection', () => this.#showError(server));
-    this.#generateFor(server);
+    await loop.run();
     let secret = process.env['DECORAFT_SECRET'] ?? readEnvFile(this.#config.root)['DECORAFT_SECRET'];
     if (this.#users) server.middlewares.use(serveTokens(this.#users, (secret ??= createSecret())));
     server.httpServer?.once('listening', () => {
-      if (this.#nodesPath)
-        this.#nodes = new DevNodes(server, this.#nodesPath, secret, (line) => this.#config.logger.info(line));
-      this.#restartNodes(server);
-    });
-  }
-
-  #restartNodes(server: ViteServer): void {
-    if (!this.#nodes || !this.#areNodesOutdated || this.#error) return;
-    this.#areNodesOutdated = false;
-    this.#nodes.restart().catch((thrown: unknown) => {
-      const message = getErrorMessage(thrown);
-      this.#areNodesOutdated = true;
-      this.#config.logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
-      this.#updateOverlay(server, { plugin: PLUGIN_NAME, message });
+      if (!this.#nodesPath) return;
+      this.#nodes = new DevNodes(server, this.#nodesPath, secret, (line) => logger.info(line));
+      void loop.run(this.#nodes);
     });
   }
 
   async end(): Promise<void> {
-    this.#timer?.cancel();
-    await this.#nodes?.close();
+    await this.#loop?.close();
+    await this.#nodes?.stop();
   }
 
   /**
    * New and removed files always matter: they may declare machines. Changes of other files matter only if
-   * they are inputs, or if there is a problem that they may fix.
+   * they are inputs or code of the nodes, or if there is a problem that they may fix.
    */
   #isRelevant(event: string, path: string): boolean {
-    if (this.#outputs.has(path) || !/\.([cm]?tsx?|json)$/.test(path)) return false;
+    if (this.#outputs.has(path)) return false;
+    if (this.#nodes?.uses(path)) return true;
+    if (!/\.([cm]?tsx?|json)$/.test(path)) return false;
     return (
       event !== 'change' || this.#inputs.has(path) || path.endsWith('.json') || this.#error !== undefined
     );
   }
 
-  #generateFor(server: ViteServer): void {
+  #report(server: ViteServer, result: GenerateResult): void {
     const { logger } = this.#config;
-    try {
-      const { result, error } = this.generate();
-      this.#inputs = new Set(result.inputs);
-      this.#outputs = new Set(result.files.map(({ path }) => path));
-      server.watcher.add(result.inputs);
-      for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });
-      if (error) logger.error(`${error.message}\n${error.frame ?? ''}`, { timestamp: true });
-      else for (const message of keepDrafts(result.builds)) logger.error(message, { timestamp: true });
-      this.#updateOverlay(server, error);
-      // A table also changes with files that contain only types, which the nodes never load.
-      const generated = result.files.map(({ text }) => text).join();
-      this.#areNodesOutdated ||= generated !== this.#generated;
-      this.#generated = generated;
-      this.#restartNodes(server);
-    } catch (error) {
-      // Keep watching: the next change may fix the error.
-      logger.error(`${PLUGIN_NAME}: ${getErrorMessage(error)}`, { timestamp: true });
-    }
+    const error = toViteError(result, this.#cwd);
+    this.#inputs = new Set(result.inputs);
+    if (!error) this.#outputs = new Set(result.files.map(({ path }) => path));
+    server.watcher.add(result.inputs);
+    for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });
+    if (error) logger.error(`${error.message}\n${error.frame ?? ''}`, { timestamp: true });
+    this.#updateOverlay(server, error);
   }
 
   #updateOverlay(server: ViteServer, error: ViteError | undefined): void {

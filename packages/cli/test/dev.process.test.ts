@@ -4,51 +4,73 @@ import { machine as createMachine, Workspace } from './command.js';
 
 const MACHINE = 'src/key-value.machine.ts';
 
+/** Creates the starter, and runs its `npm run dev`, or else `decoraft dev` with this program. */
+async function startStarter(nodeCount: number, program?: string) {
+  const workspace = new Workspace().install();
+  await workspace.run('init');
+  const peers = await freePeers();
+  workspace.write('src/peers.ts', `export const peers = ${JSON.stringify(peers)};\n`);
+  const addresses = `--addresses=${Object.values(peers).join()}`;
+  const get = async (key: string) => (await workspace.run('get', 'store.read', key, addresses)).output;
+  const { scripts } = JSON.parse(workspace.read('package.json')) as { scripts: { dev: string } };
+  const dev = workspace.start('dev', program ?? scripts.dev.split(' ').at(-1)!);
+  const stop = async () => {
+    dev.interrupt();
+    return dev.finished;
+  };
+  onTestFinished(async () => void (await stop()));
+  const listPids = () => Array.from(dev.output.matchAll(/, process (\d+)/g), ([, pid]) => Number(pid));
+  await dev.until('the first start', () => listPids().length === nodeCount);
+  await workspace.run('call', 'store.set', 'colour', 'green', addresses);
+  const machine = workspace.read(MACHINE);
+  const setDefault = (code: string, imports = '') =>
+    workspace.write(MACHINE, imports + machine.replace('return this.value', `return this.value ?? ${code}`));
+  const untilDefault = (text: string) =>
+    until(`the default is ${text}`, async () => (await get('size')).includes(text));
+  return { dev, get, listPids, machine, setDefault, stop, untilDefault, workspace };
+}
+
 test(
-  'the starter restarts once per save, keeps its state, and recovers from errors',
+  'the starter switches to a saved machine, restarts for its program, and recovers from errors',
   { tags: 'long' },
   async () => {
-    const workspace = new Workspace().install();
-    await workspace.run('init');
-    const peers = await freePeers();
-    workspace.write('src/peers.ts', `export const peers = ${JSON.stringify(peers)};\n`);
-    const machine = workspace.read(MACHINE);
+    const { dev, get, listPids, machine, setDefault, stop, untilDefault, workspace } = await startStarter(1);
     const node = workspace.read('src/node.ts');
-    const addresses = `--addresses=${Object.values(peers).join()}`;
-    const get = async (key: string) => (await workspace.run('get', 'store.read', key, addresses)).output;
-
-    const { scripts } = JSON.parse(workspace.read('package.json')) as { scripts: { dev: string } };
-    const dev = workspace.start(...scripts.dev.split(' ').slice(1));
-    const stop = async () => {
-      dev.interrupt();
-      return dev.finished;
-    };
-    onTestFinished(async () => void (await stop()));
-    const listPids = () => Array.from(dev.output.matchAll(/, process (\d+)/g), ([, pid]) => Number(pid));
-    await dev.until('the first start', () => listPids().length === 3);
-    await workspace.run('call', 'store.set', 'colour', 'green', addresses);
-
     workspace.write(MACHINE, machine.replace('set(value: string)', 'set(value: any)'));
     await dev.until('the problem', () => dev.errors.includes(MACHINE));
+    workspace.write(MACHINE, `${machine}throw new Error('does not load');`);
+    await dev.until('the refusal', () => /keeps running.*does not load/.test(dev.errors));
     expect(await get('colour')).toContain('green');
 
-    workspace.write(MACHINE, machine.replace('return this.value', "return this.value ?? 'missing'"));
-    await dev.until('the restart', () => listPids().length === 6);
-    // The group switches to the new code once its leader has reached all nodes.
-    await until('the new code runs', async () => (await get('size')).includes('missing'));
+    workspace.write('src/helper.ts', "export const TEXT = 'missing';");
+    setDefault('TEXT', "import { TEXT } from './helper.js';");
+    await untilDefault('missing');
+    workspace.write('src/node.ts', 'const = ;');
+    await dev.until('the syntax error', () => dev.errors.includes('src/node.ts:1'));
+    expect(await get('colour')).toContain('green');
+    expect(listPids()).toHaveLength(1);
 
     workspace.write('src/node.ts', "throw new Error('a typo');\n");
     await dev.until('the crash', () => /a typo.*has exited/s.test(dev.errors));
-    workspace.write('src/node.ts', node);
-    await dev.until('the recovery', () => listPids().length === 9);
+    workspace.write('src/node.ts', `import { TEXT } from './helper.js';${node}console.log(TEXT);`);
+    await dev.until('the recovery', () => listPids().length === 2);
     expect(await get('colour')).toContain('green');
+    workspace.write('src/helper.ts', "export const TEXT = 'shared helper';");
+    await dev.until('the program has the new helper', () => dev.output.includes('shared helper'));
 
     const { code, output } = await stop();
     expect(code).toBe(0);
-    expect(output.match(/^(Res|S)tarting/gm)).toEqual(['Starting', 'Restarting', 'Restarting', 'Starting']);
+    expect(output.match(/^(Res|S)tarting/gm)).toEqual(['Starting', 'Restarting', 'Starting', 'Restarting']);
     for (const pid of listPids()) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
   },
 );
+
+test('three processes switch to a saved machine without a restart', { tags: 'long' }, async () => {
+  const { listPids, setDefault, untilDefault } = await startStarter(3, 'src/cluster.ts');
+  setDefault("'missing'");
+  await untilDefault('missing');
+  expect(listPids()).toHaveLength(3);
+});
 
 test('a program that ignores SIGTERM is killed', { tags: 'long' }, async () => {
   const workspace = new Workspace({

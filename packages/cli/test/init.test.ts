@@ -61,7 +61,7 @@ describe('decoraft init', () => {
     await workspace.run('init');
     const { scripts } = JSON.parse(workspace.read('package.json')) as { scripts: Record<string, string> };
     const named = Object.values(scripts).flatMap((script) => script.match(/src\/[a-z-]+\.ts/g) ?? []);
-    expect(named).toEqual(['src/cluster.ts', 'src/cluster.ts', 'src/client.ts']);
+    expect(named).toEqual(['src/cluster.ts', 'src/dev.ts', 'src/client.ts']);
     expect(named.filter((path) => !existsSync(workspace.path(path)))).toEqual([]);
   });
 

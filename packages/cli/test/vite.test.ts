@@ -161,7 +161,7 @@ async function startReactProject() {
   expect(await workspace.run('init', '--react')).toMatchObject({ code: 0, errors: '' });
   const edit = (path: string, from: string | RegExp, to: string): void =>
     workspace.write(path, workspace.read(path).replace(from, to));
-  const peers = await freePeers();
+  const peers = await freePeers(['dev']);
   workspace.write('src/peers.ts', `export const peers = ${JSON.stringify(peers)};`);
   edit(
     'src/dev-nodes.ts',
@@ -217,7 +217,7 @@ test(
 );
 
 test(
-  'the project of init --react runs three nodes, which get a saved machine and keep their state',
+  'the project of init --react runs a node, which switches to a saved machine and keeps its state',
   { tags: 'long' },
   async () => {
     const { fetchToken, messages, signIn, workspace } = await startReactProject();
@@ -246,6 +246,7 @@ test(
     await expect
       .poll(() => list.current)
       .toMatchObject([{ title: 'old' }, { title: 'still running' }, { title: 'NEW' }]);
+    expect(messages).toContain('decoraft: switching to the new code of Todos');
   },
 );
 

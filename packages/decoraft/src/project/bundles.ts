@@ -4,6 +4,7 @@ import { BUNDLE_PART, DRAFTS_DIRECTORY } from '../protocol/index.js';
 import {
   type BundledClass,
   type ClassDefinition,
+  listGeneratedClasses,
   type Project,
   setLocalSources,
 } from '../state-machine/index.js';
@@ -24,19 +25,37 @@ export const localProject: Project = {
   findDraft: (definition, id) => (requiresRelease(definition) ? undefined : findDraft(definition, id)),
 };
 
+/** The ID of the current code of each class, by each ID that the class has had since the program started. */
+export type CurrentDrafts = Readonly<Record<string, string>>;
+
+let currentIds = new WeakMap<ClassDefinition, string>();
+
+/** Selects other drafts for the classes that this process has loaded. Returns a function that undoes it. */
+export function selectDrafts(drafts: CurrentDrafts): () => void {
+  const before = currentIds;
+  currentIds = new WeakMap();
+  for (const definition of listGeneratedClasses()) {
+    const id = drafts[definition.table.code?.id ?? ''];
+    if (id !== undefined) currentIds.set(definition, id);
+  }
+  return () => void (currentIds = before);
+}
+
 function loadBundle(definition: ClassDefinition): BundledClass | undefined {
   const { isBuiltIn, isReleased, releases, sources, table } = definition;
-  assertGenerated(definition);
+  const id = currentIds.get(definition) ?? table.code?.id;
+  // The sources of a selected draft are newer than the class that the program has loaded.
+  if (!currentIds.has(definition)) assertGenerated(definition);
   // A class without sources has a table that was written by hand, or is a bundled class already.
   if (isBuiltIn || !sources) return undefined;
   setLocalSources(localSources);
-  if (isReleased) return releases!.at(-1)!.load();
-  if (table.code?.fingerprint[BUNDLE_PART] === undefined) return undefined;
-  const draft = findDraft(definition, table.code.id);
+  if (isReleased && id === table.code?.id) return releases!.at(-1)!.load();
+  if (id === undefined || table.code?.fingerprint[BUNDLE_PART] === undefined) return undefined;
+  const draft = findDraft(definition, id);
   if (draft) return draft;
   throw new DecoraftError(
     'SchemaMismatch',
-    `${table.machine} has unreleased code, but its draft ${DRAFTS_DIRECTORY}/${table.code.id}.cjs is missing, as in ` +
+    `${table.machine} has unreleased code, but its draft ${DRAFTS_DIRECTORY}/${id}.cjs is missing, as in ` +
       'a fresh clone; run `npx decoraft generate`, or `npx decoraft release` for a build that leaves the project',
   );
 }

@@ -11,6 +11,6 @@
  * - `drafts.ts` loads code that was never released.
  * - `source-maps.ts` leads stacks and debuggers from a bundle to its sources.
  */
-export { localProject, testProject } from './bundles.js';
+export { type CurrentDrafts, localProject, selectDrafts, testProject } from './bundles.js';
 export { checkCompiledCode } from './compiled.js';
-export { requiresRelease } from './production.js';
+export { isProduction, requiresRelease } from './production.js';

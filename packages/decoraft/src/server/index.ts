@@ -146,6 +146,8 @@ export type { PlacementOptions } from './placement/node-placement.js';
 export type { Peers, ResolveHost } from './group/peers.js';
 export type { RaftEvents } from './group/raft-events.js';
 export { RaftService } from './group/raft-service.js';
+export { offerDrafts } from './node/drafts.js';
+export type { CurrentDrafts } from '../project/index.js';
 export { startNode } from './node/start-node.js';
 export { stderrLogger } from './group/stderr-logger.js';
 export type { HttpHandlers } from '../http/index.js';

@@ -11,6 +11,8 @@ export interface Duty {
   /** The node has a new leader, which may be the node itself. */
   leaderFound?(node: RaftNode): void;
   membersChanged?(node: RaftNode): void;
+  /** In development, the node has received newer drafts of its classes. */
+  classesChanged?(node: RaftNode): void;
   /** Entries or a snapshot have been applied. Runs within the apply loop, so it delays commands. */
   applied?(): void;
   /** Lists the conditions that the duty is waiting for: see `PendingWaits`. */
@@ -38,7 +40,10 @@ export class Duties {
     this.#following.push(...duties.filter((duty) => 'applied' in duty));
   }
 
-  notify(hook: 'maintain' | 'leadershipChanged' | 'leaderFound' | 'membersChanged', node: RaftNode): void {
+  notify(
+    hook: 'maintain' | 'leadershipChanged' | 'leaderFound' | 'membersChanged' | 'classesChanged',
+    node: RaftNode,
+  ): void {
     for (const duty of this.#all) duty[hook]?.(node);
   }
 

@@ -306,6 +306,13 @@ export class MachineUpgradeCoordinator implements Duty {
     this.#resetRetry();
   }
 
+  /** The edit may have corrected a migration that has failed. */
+  classesChanged(node: RaftNode): void {
+    this.#failed.clear();
+    this.#resetRetry();
+    void this.trySwitch(node);
+  }
+
   #resetRetry(): void {
     this.#nextMs = 0;
     this.#retryMs = MIN_RETRY_MS;

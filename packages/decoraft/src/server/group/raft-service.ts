@@ -86,6 +86,12 @@ export class RaftService extends RaftEventEmitter {
     this.replica.register(name, machine);
   }
 
+  /** @internal Starts the upgrade to the classes that `MachineRegistry.refresh` has loaded. */
+  switchToDrafts(): void {
+    const { node } = this.#lifecycle;
+    if (node) this.#assembled.duties.notify('classesChanged', node);
+  }
+
   /** The registered machines by name. They are instances of the bundled classes: releases or drafts. */
   get machines(): ReadonlyMap<string, StateMachine> {
     const registered = Array.from(this.replica.machines.registered());

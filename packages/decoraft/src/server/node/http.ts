@@ -37,8 +37,10 @@ export function createHttpApi({ groups, insecure, listServed, placement, ...opti
     },
     catchUp: async () => placement?.catchUp(),
     getTargets() {
+      let draftCount = 0;
+      for (const { replica } of groups.values()) draftCount += replica.machines.refreshed.length;
       // A group is a service too.
-      const revision = `${server.revision}/${groups.size}/${placement?.groupCount}`;
+      const revision = `${server.revision}/${groups.size}/${placement?.groupCount}/${draftCount}`;
       if (known?.revision !== revision) known = { revision, targets: listTargets(server, listServed()) };
       return known.targets;
     },

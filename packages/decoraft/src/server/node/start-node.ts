@@ -25,6 +25,7 @@ import { stderrLogger } from '../group/stderr-logger.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
+import { announceNode } from './drafts.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
 import type { NodeOptions } from './options.js';
 import { closeOnSignal } from './signals.js';
@@ -116,6 +117,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   noteCode?.();
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
+  announceNode(node);
   return node;
 }
 

@@ -56,6 +56,7 @@ import { PinnedCode } from './registry/pinned-code.js';
 import { Reloader } from './registry/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './upgrades.js';
+import type { RegisteredMachine } from './machines/registration.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
 import type { InterventionListener } from './common/delivery.js';
 import { Messages } from './messages/messages.js';
@@ -194,6 +195,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       project: options.project,
       connect: (version) => bindEvents(copyMachine(version, { onBug: options.onBug })),
       bindEvents,
+      checkClass: (newest) => this.#checkClass(newest),
       host: (machine) => this.#host(machine),
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
@@ -240,6 +242,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return feature;
   }
 
+  #checkClass(newest: RegisteredMachine): void {
+    for (const feature of this.features.all) feature.checkClass?.(newest);
+    if (!newest.entityOptions) assertNeedsNoKeys(newest);
+  }
+
   /** Returns the instances of a machine that is being registered, if a feature holds them. */
   #host(machine: VersionedMachine): Instances | undefined {
     this.tables.prepare(machine);
@@ -247,7 +254,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       const instances = feature.host?.(machine);
       if (instances) return instances;
     }
-    assertNeedsNoKeys(machine.newest);
     return undefined;
   }
 

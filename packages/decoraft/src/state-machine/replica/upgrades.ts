@@ -77,6 +77,8 @@ export class Upgrades {
    */
   canWaitForUse(own: RegisteredMachine): boolean {
     if (this.#options.features.ownership.hasNeighbours || this.#machines.activations.of(own.id)) return false;
+    // Until the activation, queries would run the class from before the edit.
+    if (this.#machines.refreshed.includes(own.id)) return false;
     // A message may wait for any name of a renamed machine, but only the first one counts as missed.
     return !own.table.names && !this.#machines.missedReceivers.has(own.id);
   }

@@ -27,7 +27,6 @@ import { CallFailed, describeRule } from '../../replica/execution/user-calls.js'
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
@@ -47,8 +46,7 @@ export class EntityAccess implements Feature, Guard {
     this.#core = core;
   }
 
-  /** Only validates the class. */
-  host({ newest: { instance } }: VersionedMachine): undefined {
+  checkClass({ instance }: RegisteredMachine): void {
     assertAccessDeclared(instance, (method) => getRoles(instance, method));
   }
 

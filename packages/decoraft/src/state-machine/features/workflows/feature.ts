@@ -49,7 +49,7 @@ import {
   mergePages,
   type ServiceReplyProposal,
 } from '../../../protocol/index.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
@@ -89,7 +89,7 @@ export class Workflows implements Feature {
   }
 
   /** Checks the registration of a workflow. Its runs are entities, so this feature holds no instances itself. */
-  host({ id, newest: { entityOptions, instance } }: VersionedMachine): undefined {
+  checkClass({ entityOptions, id, instance }: RegisteredMachine): void {
     if (!(instance instanceof Workflow)) return;
     const { name, retentionMs } = getWorkflowClass(instance);
     if (!entityOptions)

@@ -43,7 +43,7 @@ import {
   hasBehaviour,
 } from './mismatches.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
-import { getOriginal } from './released-instance.js';
+import { createReleasedInstance, getOriginal, replaceInstance } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
 import {
   discardEvaluation,
@@ -84,8 +84,6 @@ export class VersionedMachine {
   readonly name: string;
   /** The name whose hash is the ID. */
   readonly firstName: string;
-  /** The bundle of the class that was registered. */
-  readonly newest: RegisteredMachine;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
   readonly #loaded: RegisteredMachine[];
@@ -94,6 +92,7 @@ export class VersionedMachine {
   /** The first prototypes of the classes that {@link findCode} has returned. */
   readonly #pinned = new Set<object>();
   #active: RegisteredMachine;
+  #newest: RegisteredMachine;
 
   constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
     this.#options = options;
@@ -101,8 +100,40 @@ export class VersionedMachine {
     this.id = newest.id;
     this.name = newest.name;
     this.firstName = newest.table.names?.[0] ?? newest.name;
-    this.#active = this.newest = options.connect(newest);
+    this.#active = this.#newest = options.connect(newest);
     this.#loaded = [this.newest];
+  }
+
+  /** The bundle of the class that was registered. Only {@link refresh} changes it. */
+  get newest(): RegisteredMachine {
+    return this.#newest;
+  }
+
+  /**
+   * Makes the project's current bundle the newest class, and returns whether that is a change. The active class
+   * stays until an entry switches to the new one. Throws like a registration.
+   */
+  refresh(): boolean {
+    const type = this.#options.project?.loadBundle(this.#definition);
+    if (!type) return false;
+    const before = this.#newest;
+    const original = getOriginal(before.instance);
+    // After an edit is undone, the class is loaded already, and may still hold the state.
+    let newest = this.#loaded.find(
+      ({ instance }) =>
+        getOriginal(instance) === original &&
+        getFirstPrototype(instance.constructor) === getFirstPrototype(type),
+    );
+    if (!newest) {
+      const instance = createReleasedInstance(original, type);
+      const formerNames = before.table.names?.slice(0, -1);
+      newest = this.#options.connect(validateMachine(this.name, instance, before.entityOptions, formerNames));
+      // First, so that `select` prefers it to an instance of the same class that has replayed old entries.
+      this.#loaded.unshift(newest);
+    }
+    replaceInstance(before.instance, newest.instance);
+    this.#newest = newest;
+    return newest !== before;
   }
 
   /** The class that holds the group's state; the newest until the group has activated one. */

@@ -28,7 +28,9 @@ export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly features: Features;
   readonly views: MachineViews;
   readonly tables: TableOpener;
-  /** Returns the instances of a new machine, or `undefined` if it has a single one. Throws to refuse it. */
+  /** Throws to refuse a class. */
+  readonly checkClass: (newest: RegisteredMachine) => void;
+  /** Returns the instances of a new machine, or `undefined` if it has a single one. */
   readonly host: (machine: VersionedMachine) => Instances | undefined;
 }
 
@@ -60,6 +62,8 @@ export class MachineRegistry {
   readonly missedReceivers = new Set<MachineId>();
   /** The keys of each machine that has one instance per key. */
   readonly keyed: InstanceKeys[] = [];
+  /** The machines whose newest class {@link refresh} has replaced, once for each change. */
+  readonly refreshed: MachineId[] = [];
   readonly #options: MachineRegistryOptions;
   readonly #machines = new Map<MachineId, VersionedMachine>();
   /** By the hash of each current or former name in this build. */
@@ -79,6 +83,23 @@ export class MachineRegistry {
     for (const each of names) this.#assertUnused(each);
     this.#add(newest);
     for (const each of names) this.#idsByName.set(machineId(each), newest.id);
+  }
+
+  /**
+   * Takes the newest class of each machine from the project again, which has other drafts in development.
+   *
+   * @throws DecoraftError Like a start with these classes. Restore the project's drafts then, and refresh again.
+   */
+  refresh(): void {
+    for (const { id } of this.registered()) {
+      const machine = this.#machines.get(id)!;
+      if (!machine.refresh()) continue;
+      this.refreshed.push(id);
+      this.#options.checkClass(machine.newest);
+      const activated = this.activations.of(id);
+      // Throws if the new class would lose stored data.
+      if (activated) machine.select(activated);
+    }
   }
 
   #assertUnused(name: string): void {
@@ -214,8 +235,9 @@ export class MachineRegistry {
   }
 
   #add(newest: RegisteredMachine): void {
-    const { host, views } = this.#options;
+    const { checkClass, host, views } = this.#options;
     const machine = new VersionedMachine(newest, this.#options);
+    checkClass(machine.newest);
     const instances = host(machine) ?? createSingleInstance(machine, views);
     this.#machines.set(machine.id, machine);
     this.#instances.set(machine.id, instances);

@@ -60,6 +60,8 @@ export interface Feature {
    * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
    */
   runDue?(limit: number, isIdle: boolean): PausableWork | void;
+  /** Called at registration, and for each later draft of the class. Throws to refuse it. */
+  checkClass?(newest: RegisteredMachine): void;
   /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
   host?(machine: VersionedMachine): Instances | undefined;
   /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */

@@ -1,0 +1,87 @@
+import { systemClock, withTimeout } from 'decoraft/internal/base';
+import type { CurrentDrafts } from 'decoraft/internal/server';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+
+/** One line of JSON from a node. It responds to each line with drafts, in order. */
+export type NodeMessage =
+  | { readonly kind: 'started'; readonly entry: string }
+  | { readonly kind: 'accepted' }
+  | { readonly kind: 'refused'; readonly reason: string };
+
+interface Link {
+  /** The main file of the node's process. */
+  readonly entry: string;
+  /** Each receives one response, or `undefined` if the node has exited. */
+  readonly pending: ((response?: NodeMessage) => void)[];
+}
+
+const RESPONSE_TIMEOUT_MS = 30_000;
+
+/**
+ * The connections of `decoraft dev` to the nodes of its program, which may run in any of its child processes. They
+ * use a local socket in a private directory, and no port.
+ */
+export class DevLinks {
+  /** The module that each process must preload. */
+  readonly preload = new URL('dev-preload.js', import.meta.url);
+  readonly #directory = mkdtempSync(join(tmpdir(), 'decoraft-dev-'));
+  readonly #server = createServer((socket) => this.#accept(socket));
+  readonly #links = new Map<Socket, Link>();
+  /** For a node that starts later than the others. */
+  #drafts: CurrentDrafts | undefined;
+  #hasLostNode = false;
+
+  constructor() {
+    const path = join(process.platform === 'win32' ? '\\\\?\\pipe' : '', this.#directory, 'nodes');
+    this.#server.listen(path);
+    this.preload.searchParams.set('socket', path);
+  }
+
+  /** The main file of each node. Empty if a node is lost, because a group only switches with all its members. */
+  get entries(): readonly string[] {
+    return this.#hasLostNode ? [] : Array.from(this.#links.values(), ({ entry }) => entry);
+  }
+
+  async offer(drafts: CurrentDrafts): Promise<void> {
+    this.#drafts = drafts;
+    const sent = Promise.all(Array.from(this.#links.keys(), (socket) => this.#send(socket)));
+    const responses = await withTimeout(systemClock, RESPONSE_TIMEOUT_MS, sent, () => {
+      this.#hasLostNode = true;
+      return new Error(`a node did not respond within ${RESPONSE_TIMEOUT_MS} ms; save again to restart it`);
+    });
+    for (const response of responses) if (response?.kind === 'refused') throw new Error(response.reason);
+  }
+
+  close(): void {
+    for (const socket of this.#links.keys()) socket.destroy();
+    this.#server.close();
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  #send(socket: Socket): Promise<NodeMessage | undefined> {
+    socket.write(`${JSON.stringify(this.#drafts)}\n`);
+    return new Promise((respond) => this.#links.get(socket)!.pending.push(respond));
+  }
+
+  #accept(socket: Socket): void {
+    const pending: Link['pending'] = [];
+    // The event `close` follows each error.
+    socket.on('error', () => undefined);
+    const lines = createInterface(socket).on('error', () => undefined);
+    lines.on('line', (line) => {
+      const message = JSON.parse(line) as NodeMessage;
+      if (message.kind !== 'started') return pending.shift()?.(message);
+      this.#links.set(socket, { entry: message.entry, pending });
+      if (this.#drafts) void this.#send(socket);
+    });
+    socket.on('close', () => {
+      this.#links.delete(socket);
+      this.#hasLostNode = true;
+      for (const respond of pending) respond();
+    });
+  }
+}
