@@ -118,7 +118,7 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   readonly cwd?: string;
   /**
    * A module, relative to vite's `root`, whose default export is an array of `startNode` options. The dev
-   * server runs these nodes, allows its pages to connect, and gives the nodes the new code when you save a
+   * server runs these nodes, allows its pages to connect, and switches the nodes to the new code when you save a
    * file. Their secret is `DECORAFT_SECRET`, from the environment or from `.env`.
    */
   readonly nodes?: string;

@@ -12,7 +12,7 @@ void test('the commands of the front page start an app that shows the messages o
   const text = readFileSync(new URL(`../../../../${FRONT_PAGE}`, import.meta.url), 'utf8');
   const [, create, start] = /```sh\n(.*)\n(.*)\n```/.exec(text);
   await reader.run(create);
-  reader.save('../my-app/src/peers.ts', `export const peers = ${JSON.stringify(await freePeers())};`);
+  reader.save('../my-app/src/peers.ts', `export const peers = ${JSON.stringify(await freePeers(['dev']))};`);
   const [url] = await reader.start(start).waitFor(/http:\/\/localhost:\d+\/$/m);
   const page = await Page.open(findChromium(), url);
   context.after(() => page.close());

@@ -1,5 +1,5 @@
 /**
- * Gives a running node the code of a saved file. A draft is a complete bundle, so the node only has to offer it
+ * Switches a running node to the code of a saved file. A draft is a complete bundle, so the node only has to offer it
  * to its groups, which switch at a log index as they do for a release. Only code in the node's process can do
  * this: no RPC method leads here.
  */
