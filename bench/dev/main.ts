@@ -24,6 +24,14 @@ const MACHINES = 'src/conduit.machine.ts';
 /** Part of the query `Site.tags`. Each save adds another tag there. */
 const EDITED = '...new Set(tags)';
 const LIMIT_MS = 300_000;
+/** Runs before the modules of the page, which keep the class that they find. */
+const COUNT_SOCKETS = `globalThis.openedSockets = 0;
+globalThis.WebSocket = class extends globalThis.WebSocket {
+  constructor(...args) {
+    super(...args);
+    this.addEventListener('open', () => openedSockets++);
+  }
+};`;
 
 const { values } = parseArgs({
   options: { before: { type: 'string' }, rounds: { type: 'string', default: '5' } },
@@ -41,7 +49,7 @@ if (values.before !== undefined) {
 async function measure(clone: string): Promise<number> {
   const cwd = mkdtempSync(join(tmpdir(), 'decoraft-bench-dev-'));
   let code = '';
-  const server = await PageServer.start(() => code);
+  const server = await PageServer.start(() => COUNT_SOCKETS + code);
   await createProject(cwd, clone, server.origin);
   const { scripts } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8')) as {
     scripts: { dev: string };
@@ -57,8 +65,9 @@ async function measure(clone: string): Promise<number> {
     page = await Page.open(chromium, server.origin);
     const times = await timeSaves(join(cwd, MACHINES), page);
     const all = times.map((time) => time.toFixed(2)).join(', ');
-    const lost = Number(await page.evaluate('lostSockets'));
-    console.log(`${clone}: ${median(times).toFixed(2)} s (${all}); the page lost ${lost} connections`);
+    const sockets = Number(await page.evaluate('openedSockets'));
+    assert.ok(sockets > 0, 'the page has not counted its connections');
+    console.log(`${clone}: ${median(times).toFixed(2)} s (${all}); connections of the page: ${sockets}`);
     return median(times);
   } catch (cause) {
     throw new Error(`${scripts.dev} printed:\n${output}\n${page?.console.join('\n')}`, { cause });
@@ -110,13 +119,6 @@ async function createProject(cwd: string, clone: string, origin: string): Promis
     `import { connect } from 'decoraft/client';
     import { SiteClient } from './generated/site.client.ts';
     import { peers } from './peers.ts';
-    globalThis.lostSockets = 0;
-    globalThis.WebSocket = class extends WebSocket {
-      constructor(...args) {
-        super(...args);
-        this.addEventListener('open', () => this.addEventListener('close', () => lostSockets++));
-      }
-    };
     const token = '${await createToken({ secret, id: 'ada' })}';
     const cluster = await connect(Object.values(peers), { token, connectTimeoutMs: ${LIMIT_MS} });
     const tags = new SiteClient(cluster, 'site').live.tags();
