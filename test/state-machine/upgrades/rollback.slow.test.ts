@@ -63,6 +63,17 @@ it.for([TippedTill, BadTill])(
   },
 );
 
+it('lets a node with an empty disk join with the previous build', async () => {
+  const { cluster, deploy, rollBack, runAll } = await start(BadTill);
+  await rollBack();
+  await cluster.closeNode('c');
+  cluster.loseDisk('c');
+  await deploy(Till, 'c');
+  // The majority now needs c.
+  await cluster.closeNode('b');
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+});
+
 it('reaches the parts of a split group while a member is down', async () => {
   const { cluster, deploy, rollBack, runAll } = await start(BadTill);
   await cluster.split();

@@ -64,6 +64,11 @@ export interface RaftOptions {
    * (thesis §6.4.1); this requires `checkQuorum`.
    */
   readonly readOnlyOption?: 'safe' | 'lease';
+  /**
+   * Returns the last entry that a peer may be unable to apply; 0 by default. Once a snapshot covers that entry, a
+   * peer that lacks it receives the snapshot, as if the log were compacted.
+   */
+  readonly getRetiredIndex?: () => number;
   /** Random source for election timeouts. */
   readonly random: Random;
   /** Silent by default. */
@@ -82,6 +87,7 @@ export interface RaftSettings {
   readonly inflightLimits: InflightLimits;
   readonly priority: number;
   readonly readOnlyOption: 'safe' | 'lease';
+  readonly getRetiredIndex: () => number;
 }
 
 /**
@@ -120,6 +126,7 @@ export function resolveRaftSettings(options: RaftOptions): RaftSettings {
     maxCommittedBytes: limit('maxCommittedBytes', 16 * MEBIBYTE),
     priority,
     readOnlyOption,
+    getRetiredIndex: options.getRetiredIndex ?? (() => 0),
     inflightLimits: {
       maxMessages: limit('maxInflightMessages', 256),
       maxBytes: limit('maxInflightBytes', 16 * MEBIBYTE),

@@ -42,7 +42,7 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: M
   const { id: from, log, term } = state;
   const previousIndex = toIndex(progress.next - 1);
   const previousTerm = log.term(previousIndex);
-  if (previousTerm === undefined) {
+  if (previousTerm === undefined || isRetired(state, progress.next)) {
     sendSnapshot(state, to, progress);
     return;
   }
@@ -59,6 +59,12 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: M
     commit,
   });
   progress.recordSent(entries.length, bytes, commit);
+}
+
+/** See `RaftOptions.getRetiredIndex`. */
+function isRetired({ log, settings }: RaftState, index: Index): boolean {
+  const retiredIndex = settings.getRetiredIndex();
+  return index <= retiredIndex && retiredIndex <= (log.snapshot?.index ?? 0);
 }
 
 function getBatch({ log, settings }: RaftState, from: Index, batches: Map<Index, Batch>): Batch {

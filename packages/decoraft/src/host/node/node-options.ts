@@ -91,6 +91,7 @@ export function getRaftOptions(options: RaftNodeOptions): RaftOptions {
     readOnlyOption: settings.leaseReads ? 'lease' : 'safe',
     priority,
     maxMessageBytes: MIN_MESSAGE_BYTES / 2,
+    getRetiredIndex: () => group.replica.upgrades.history.retiredIndex,
     random: ports.random,
     logger: createChildLogger(ports.logger, { node: id }),
   };
