@@ -1,5 +1,5 @@
 /** The limits of a real process, without a cluster. Each story is a program of its own: see `sandbox-stories.mjs`. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,13 +66,31 @@ it('a long native function does not pass for a garbage collection', async () => 
   expect((await tell('native')).errors).toContain('exceeded its time limit and cannot be stopped');
 });
 
+it('a long native function also ends the first process of a container', async ({ skip }) => {
+  const isolate = ['--map-root-user', '--pid', '--kill-child', '--mount-proc'];
+  skip(spawnSync('unshare', [...isolate, 'true']).status !== 0, 'process 1 needs the namespaces of Linux');
+  const { errors, signal } = await run('unshare', [...isolate, process.execPath, STORIES, 'native']);
+  expect(errors).toContain('exceeded its time limit and cannot be stopped');
+  expect(signal).toBe('SIGTRAP');
+  expect((await tell('records')).result).toMatchObject([{ position: POSITION, fault: { cause: 'time' } }]);
+});
+
 it('a suspect call that ends the process at once is recorded too', async () => {
   await tell('crashing');
   expect((await tell('records')).result).toMatchObject([{ position: POSITION, fault: { cause: 'crash' } }]);
 });
 
-async function tell(story: string, ...flags: readonly string[]) {
-  const child = spawn(process.execPath, [...flags, STORIES, story, directory], { timeout: 170_000 });
+function tell(story: string, ...flags: readonly string[]) {
+  return run(process.execPath, [...flags, STORIES, story]);
+}
+
+async function run(program: string, words: readonly string[]) {
+  // A core dump goes to the working directory.
+  const child = spawn(program, [...words, directory], {
+    cwd: directory,
+    timeout: 170_000,
+    killSignal: 'SIGKILL',
+  });
   let output = '';
   let errors = '';
   child.stdout.on('data', (text) => (output += text));

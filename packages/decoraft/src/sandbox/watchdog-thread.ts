@@ -263,9 +263,18 @@ export function runWatchdog({
           // The process must end also if its output is closed.
         }
         process.kill(process.pid, 'SIGKILL');
-        // The first process of a container survives its own signals.
-        void this.evaluate(measurement, 'process.reallyExit(137)');
+        if (process.pid === 1) this.trap();
       });
+    },
+
+    /**
+     * Ends the process with SIGTRAP, by a breakpoint instruction. Linux discards the signals that the first process of
+     * a container sends to itself, but not those that the processor raises. `process.exit` and `process.abort` would
+     * need the main thread, which may be within a native function.
+     */
+    trap(): void {
+      process.getBuiltinModule('node:v8').setFlagsFromString('--allow-natives-syntax');
+      process.getBuiltinModule('node:vm').runInThisContext('%SystemBreak()');
     },
 
     /** Runs `work` unless the call has ended, and keeps it from ending meanwhile. */
