@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { PLATFORMS } from '../../../test/rigs/drills/platforms.js';
+import { parse, parseAllDocuments } from 'yaml';
+import { readUnit } from '../../../test/rigs/drills/systemd-unit.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
@@ -102,26 +103,48 @@ describe('decoraft init', () => {
     ]);
   });
 
-  // `npm run drill -- deployment` runs these configurations.
-  test.each(Object.entries(PLATFORMS))(
-    'configures three nodes with a secret and a volume for %s',
-    async (flag, read) => {
-      const workspace = new Workspace({ 'package.json': '{}' });
-      await workspace.run('init', `--${flag}`, '--name', 'shop');
-      const platform = read(workspace.path('.'), 'hidden');
-      const { names, variables, volumePath } = platform.describe(2, ['10.0.0.1', '10.0.0.2', '10.0.0.3']);
-      expect(platform.replicas).toBe(3);
-      expect(variables).toMatchObject({
-        DECORAFT_SECRET: 'hidden',
-        DECORAFT_DATA: `${volumePath}/decoraft`,
-        NODE_ENV: 'production',
-        ...(flag !== 'systemd' && {
-          DECORAFT_ADVERTISE: `${names[0]}:2100`,
-          DECORAFT_PEERS: `${names[1]}:2100?expect=3`,
-        }),
+  // The drills `docker`, `kubernetes` and `hosts` run the files of the next three tests.
+  test('lets Compose build one image for three nodes', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', '--docker', '--name', 'shop');
+    const { services } = parse(workspace.read('compose.yaml'), { merge: true }) as {
+      services: Record<string, object>;
+    };
+    for (const number of [1, 2, 3]) {
+      const service = services[`node-${number}`];
+      expect(Object.hasOwn(service ?? {}, 'build')).toBe(number === 1);
+      expect(service).toMatchObject({
+        image: expect.stringMatching(/-node$/),
+        environment: { DECORAFT_ADVERTISE: `node-${number}:2100`, DECORAFT_PEERS: 'nodes:2100?expect=3' },
+        networks: { default: { aliases: ['nodes'] } },
+        volumes: [`data-${number}:/data`],
       });
-    },
-  );
+    }
+  });
+
+  test('lets three pods find each other before they are ready', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', '--kubernetes', '--name', 'shop');
+    const text = workspace.read('kubernetes.yaml');
+    const [set, peers] = parseAllDocuments(text).map((document): unknown => document.toJS());
+    expect(text).toContain('shop-peers:2100?expect=3');
+    expect(set).toMatchObject({
+      spec: { replicas: 3, serviceName: 'shop-peers', podManagementPolicy: 'Parallel' },
+    });
+    expect(peers).toMatchObject({
+      metadata: { name: 'shop-peers' },
+      spec: { clusterIP: 'None', publishNotReadyAddresses: true },
+    });
+  });
+
+  test('keeps the data of three hosts in the state directory of systemd', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', '--systemd', '--name', 'shop');
+    const unit = readUnit(workspace.path('shop.service'), 'hidden');
+    const { variables, volumePath } = unit.describe(0, []);
+    expect(unit.replicas).toBe(3);
+    expect(variables).toMatchObject({ DECORAFT_DATA: `${volumePath}/decoraft`, NODE_ENV: 'production' });
+  });
 
   test('ignores other files in the directory', async () => {
     const workspace = new Workspace({ 'notes.txt': '' });

@@ -1,7 +1,7 @@
 /**
  * `npm run drill -- grow [--entities 200000] [--group main] [--rate 100] [calm|kills…]`: takes a cluster from
  * three nodes to six and back, and splits one group into four, while clients call entities. `calm` allows no
- * failed call. `kills` cuts the power of a random node again and again. Needs the same as `main.ts`.
+ * failed call. `kills` cuts the power of a random node again and again. Needs the same as `hosts.ts`.
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { randomBytes, randomInt } from 'node:crypto';
@@ -17,7 +17,7 @@ import { ClusterAdmin } from 'decoraft/server';
 import { Pace } from '../../../bench/support/pace.js';
 import { quantile } from '../../../bench/support/quantiles.js';
 import { until } from '../../support/node-process.js';
-import { Container, Network } from './containers.js';
+import { Host, Network } from './namespaces.js';
 import { EntityLoad } from './grow-load.js';
 
 const LIMIT_MS = 600_000;
@@ -40,7 +40,7 @@ const addresses = [1, 2, 3].map((number) => `node-${number}:2100`);
 /** The nodes of a StatefulSet, and the commands of its operator. */
 class GrowingCluster {
   kills = 0;
-  readonly #containers = new Map<number, Container>();
+  readonly #hosts = new Map<number, Host>();
   readonly #volumes = mkdtempSync(join(directory, 'volumes-'));
   readonly #admin = new ClusterAdmin({ addresses, secret });
   /** The nodes that the operator has not begun to remove. */
@@ -54,7 +54,7 @@ class GrowingCluster {
   }
 
   async shrink(size: number): Promise<void> {
-    const leaving = [...this.#containers.keys()].filter((number) => number > size);
+    const leaving = [...this.#hosts.keys()].filter((number) => number > size);
     for (const number of leaving) await repeat(() => this.#admin.setDraining(`node-${number}`, true));
     await this.#until('the nodes are empty', ({ nodes }) =>
       nodes.every(({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain)),
@@ -63,8 +63,8 @@ class GrowingCluster {
     await this.#restarting;
     for (const number of leaving) {
       await repeat(() => this.#admin.remove(`node-${number}`));
-      await this.#containers.get(number)!.stop('SIGTERM');
-      this.#containers.delete(number);
+      await this.#hosts.get(number)!.stop('SIGTERM');
+      this.#hosts.delete(number);
     }
     await this.#settle();
   }
@@ -97,15 +97,15 @@ class GrowingCluster {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#admin.close();
-    for (const container of this.#containers.values()) await container.stop('SIGKILL');
+    for (const host of this.#hosts.values()) await host.stop('SIGKILL');
   }
 
   async #killAndStart(number: number): Promise<void> {
-    await this.#containers.get(number)!.stop('SIGKILL');
+    await this.#hosts.get(number)!.stop('SIGKILL');
     this.kills += 1;
     await pause(randomInt(2_000));
     this.#start(number);
-    const isReady = () => this.#containers.get(number)!.get('/readyz');
+    const isReady = () => this.#hosts.get(number)!.get('/readyz');
     await until(`node-${number} is ready`, () => pause(200).then(isReady), LIMIT_MS);
   }
 
@@ -126,15 +126,15 @@ class GrowingCluster {
       },
       volumePath: '/data',
     };
-    const [image, volume] = [
+    const [build, volume] = [
       fileURLToPath(new URL('../../../', import.meta.url)),
       join(this.#volumes, hostName),
     ];
-    this.#containers.set(number, new Container({ network, instance, ip: `10.0.0.${number}`, image, volume }));
+    this.#hosts.set(number, new Host({ network, instance, ip: `10.0.0.${number}`, build, volume }));
   }
 
   async #isPurged(): Promise<boolean> {
-    const pages = await Promise.all([...this.#containers.values()].map((node) => node.get('/metrics')));
+    const pages = await Promise.all([...this.#hosts.values()].map((node) => node.get('/metrics')));
     const counts = [...pages.join().matchAll(/^decoraft_entities\{.*"rooms".*\} (\d+)/gm)];
     return counts.reduce((sum, [, count]) => sum + Number(count), 0) === 3 * Number(values.entities);
   }

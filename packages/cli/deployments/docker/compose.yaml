@@ -4,15 +4,16 @@
 #   docker compose up --build --wait
 #   docker compose run --rm --build decoraft status
 #
-# To add a node, copy a service and its volume.
+# To add a node, copy node-3 and its volume.
 name: '{{service}}'
 
 x-environment: &environment
   DECORAFT_PEERS: nodes:2100?expect=3
   DECORAFT_SECRET: ${DECORAFT_SECRET:?put the output of npx decoraft secret into .env}
 
-x-node: &node
-  build: .
+x-node: &node # All nodes run the image that node-1 builds.
+  image: ${COMPOSE_PROJECT_NAME}-node
+  pull_policy: never
   restart: unless-stopped
   networks:
     default:
@@ -29,6 +30,7 @@ x-node: &node
 services:
   node-1:
     <<: *node
+    build: .
     hostname: node-1
     environment:
       <<: *environment

@@ -1,11 +1,10 @@
 /**
- * Namespaces in place of containers. The drill has its own network and mounts, so the host is not changed.
+ * Linux namespaces in place of servers. The drill has its own network and mounts, so this computer is not changed.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Instance } from './platforms.js';
 
 /** The hosts file keeps its size, so that a resolver never reads a truncated one. */
 const HOSTS_BYTES = 4_000;
@@ -19,8 +18,7 @@ export class Network {
   #created = 0;
 
   constructor(directory: string) {
-    if (process.pid !== 1)
-      throw new Error('the drill needs its own namespaces; use npm run drill -- deployment');
+    if (process.pid !== 1) throw new Error('the drill needs its own namespaces; start it with npm run drill');
     this.#hostsFile = join(directory, 'hosts');
     writeFileSync(this.#hostsFile, '');
     this.#publish();
@@ -54,16 +52,27 @@ export class Network {
   }
 }
 
-export interface ContainerOptions {
+/** The configuration of one host. */
+export interface Instance {
+  readonly hostName: string;
+  /** DNS names that lead to it while it exists. The first one is its own. */
+  readonly names: readonly string[];
+  readonly command: readonly string[];
+  readonly variables: Readonly<Record<string, string>>;
+  /** The only path that survives a restart. */
+  readonly volumePath: string;
+}
+
+export interface HostOptions {
   readonly network: Network;
   readonly instance: Instance;
   readonly ip: string;
   /** Directory of the build. */
-  readonly image: string;
+  readonly build: string;
   readonly volume: string;
 }
 
-/** Returns the data directory of an instance on the host. */
+/** Returns the data directory of an instance on this computer. */
 export function getDataDirectory({ variables, volumePath }: Instance, volume: string): string {
   const path = variables['DECORAFT_DATA'] ?? '';
   if (!path.startsWith(`${volumePath}/`)) throw new Error(`the data directory ${path} is not on the volume`);
@@ -71,15 +80,15 @@ export function getDataDirectory({ variables, volumePath }: Instance, volume: st
 }
 
 /** A process with ID 1, its own host name and its own network. */
-export class Container {
-  readonly options: ContainerOptions;
+export class Host {
+  readonly options: HostOptions;
   readonly exitCode: Promise<unknown>;
   output = '';
   readonly #process: ChildProcess;
   readonly #namespace: string;
 
-  constructor(options: ContainerOptions) {
-    const { image, instance, ip, network, volume } = options;
+  constructor(options: HostOptions) {
+    const { build, instance, ip, network, volume } = options;
     this.options = options;
     this.#namespace = network.attach(ip, instance.names);
     const isolate = ['netns', 'exec', this.#namespace, 'unshare', '--uts', '--pid', '--fork', '--mount-proc'];
@@ -91,7 +100,7 @@ export class Container {
       ...instance.variables,
       DECORAFT_DATA: getDataDirectory(instance, volume),
     };
-    this.#process = spawn('ip', [...isolate, ...run], { cwd: image, env, detached: true });
+    this.#process = spawn('ip', [...isolate, ...run], { cwd: build, env, detached: true });
     this.exitCode = once(this.#process, 'close').then(([code]: unknown[]) => code);
     for (const stream of [this.#process.stdout, this.#process.stderr]) {
       stream?.on('data', (chunk: Buffer) => {

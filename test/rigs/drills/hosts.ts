@@ -1,26 +1,27 @@
 /**
- * `npm run drill -- deployment [kubernetes|docker|systemd…]`: deploys the project of `decoraft init` and follows the
- * procedures in docs/operations, while clients write. Needs Linux with user namespaces, and iproute2.
+ * `npm run drill -- hosts`: runs the command of the systemd unit of `decoraft init` on hosts that are Linux namespaces.
+ * While clients write, it follows the procedures in docs/operations for a list of peers, and cuts the power. Needs user
+ * namespaces and iproute2. The drills in `engines/` cover releases and rollbacks.
  */
 import { deepStrictEqual, match, ok } from 'node:assert';
 import { exec } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
 import { until } from '../../support/node-process.js';
-import { Container, getDataDirectory, Network } from './containers.js';
-import { assertStored, type Client, type KeyValue, Load, type Store } from './load.js';
-import { type Instance, type Platform, PLATFORMS, readDockerfile } from './platforms.js';
+import { assertStored, type Client, Load, type Store } from './load.js';
+import { getDataDirectory, Host, type Instance, Network } from './namespaces.js';
+import { readUnit, type Unit } from './systemd-unit.js';
 
 const LIMIT_MS = 120_000;
 const CLIENTS = 4;
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-drill-'));
-const [first, second] = [join(directory, 'v1'), join(directory, 'v2')];
+const project = join(directory, 'shop');
 const secret = randomBytes(32).toString('base64url');
 const network = new Network(directory);
 
@@ -29,38 +30,26 @@ async function run(command: string, cwd = directory): Promise<void> {
   await promisify(exec)(local, { cwd, env: { ...process.env, DECORAFT_SECRET: secret } });
 }
 
-/**
- * Builds two versions as the Dockerfile does, with the packages of this repository. The second has a new
- * query.
- */
+/** Builds a new project with the packages of this repository. */
 async function build(): Promise<void> {
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
-  await run(`npx decoraft init ${first} --name shop --docker --kubernetes --systemd`);
-  await run('npx decoraft release', first);
-  cpSync(first, second, { recursive: true });
-  const machine = join(second, 'src/key-value.machine.ts');
-  const query = '@qry size(): number { return this.value?.length ?? 0; }';
-  writeFileSync(machine, readFileSync(machine, 'utf8').replace('@qry', `${query}\n@qry`));
-  await run('npx decoraft release', second);
-  for (const image of [first, second])
-    for (const step of readDockerfile(image).buildSteps) await run(step, image);
+  await run(`npx decoraft init ${project} --systemd`);
+  await run('npx decoraft release && npx tsc --noEmit false --rootDir src --outDir dist', project);
 }
 
-/** Starts and stops the containers of one platform. */
+/** Starts and stops the hosts. */
 class Deployment {
-  image = first;
   replicas: number;
-  /** Part of the addresses of containers that start from now on. */
+  /** Part of the addresses of hosts that start from now on. */
   subnet = 0;
-  readonly containers = new Map<number, Container>();
+  readonly hosts = new Map<number, Host>();
   readonly stops: { readonly durationMs: number; readonly wasLeader: boolean }[] = [];
-  readonly #platform: Platform;
+  readonly #unit: Unit;
   readonly #volumes = mkdtempSync(join(directory, 'volumes-'));
-  #started = 0;
 
-  constructor(platform: Platform) {
-    this.#platform = platform;
-    this.replicas = platform.replicas;
+  constructor(unit: Unit) {
+    this.#unit = unit;
+    this.replicas = unit.replicas;
   }
 
   get ordinals(): readonly number[] {
@@ -72,7 +61,7 @@ class Deployment {
   }
 
   describe(ordinal: number): Instance {
-    return this.#platform.describe(
+    return this.#unit.describe(
       ordinal,
       this.ordinals.map((at) => `10.0.${this.subnet}.${at + 1}`),
     );
@@ -84,22 +73,22 @@ class Deployment {
 
   start(...ordinals: readonly number[]): void {
     for (const ordinal of ordinals) {
-      const ip = `10.0.${this.subnet}.${this.#platform.hasFloatingAddresses ? ++this.#started : ordinal + 1}`;
+      const ip = `10.0.${this.subnet}.${ordinal + 1}`;
       const [instance, volume] = [this.describe(ordinal), this.getVolume(ordinal)];
-      this.containers.set(ordinal, new Container({ network, instance, ip, image: this.image, volume }));
+      this.hosts.set(ordinal, new Host({ network, instance, ip, build: project, volume }));
     }
   }
 
   async terminate(ordinal: number): Promise<void> {
-    const container = this.containers.get(ordinal)!;
-    const wasLeader = container.isLeader;
-    this.containers.delete(ordinal);
-    this.stops.push({ wasLeader, durationMs: await container.stop('SIGTERM') });
+    const host = this.hosts.get(ordinal)!;
+    const wasLeader = host.isLeader;
+    this.hosts.delete(ordinal);
+    this.stops.push({ wasLeader, durationMs: await host.stop('SIGTERM') });
   }
 
   async kill(...ordinals: readonly number[]): Promise<void> {
-    await Promise.all(ordinals.map(async (ordinal) => this.containers.get(ordinal)?.stop('SIGKILL')));
-    for (const ordinal of ordinals) this.containers.delete(ordinal);
+    await Promise.all(ordinals.map(async (ordinal) => this.hosts.get(ordinal)?.stop('SIGKILL')));
+    for (const ordinal of ordinals) this.hosts.delete(ordinal);
   }
 
   wipe(...ordinals: readonly number[]): void {
@@ -107,37 +96,32 @@ class Deployment {
   }
 
   findLeader(): Promise<number> {
-    return until(
-      'a node leads',
-      () => [...this.containers].find(([, { isLeader }]) => isLeader)?.[0],
-      LIMIT_MS,
-    );
+    return until('a node leads', () => [...this.hosts].find(([, { isLeader }]) => isLeader)?.[0], LIMIT_MS);
   }
 
-  /** Restarts one container after the other, paced only by the readiness probe. */
-  async roll(image = this.image): Promise<void> {
-    this.image = image;
+  /** Restarts one host after the other, paced only by the readiness probe. */
+  async roll(): Promise<void> {
     for (const ordinal of this.ordinals.toReversed()) {
       await this.terminate(ordinal);
       this.start(ordinal);
-      await until(`node ${ordinal} is ready`, () => this.containers.get(ordinal)?.get('/readyz'), LIMIT_MS);
+      await until(`node ${ordinal} is ready`, () => this.hosts.get(ordinal)?.get('/readyz'), LIMIT_MS);
     }
   }
 
-  /** Waits until all containers are ready, and are exactly the voters. */
+  /** Waits until all hosts are ready, and are exactly the voters. */
   async settle(): Promise<void> {
     const lines = ['voters', 'voters_up'].map((name) => `decoraft_${name}{group="main"} ${this.replicas}\n`);
-    for (const [ordinal, container] of this.containers) {
+    for (const [ordinal, host] of this.hosts) {
       const isSettled = async () => {
-        const metrics = await container.get('/metrics');
-        return lines.every((line) => metrics?.includes(line)) && container.get('/readyz');
+        const metrics = await host.get('/metrics');
+        return lines.every((line) => metrics?.includes(line)) && host.get('/readyz');
       };
       await until(`node ${ordinal} reaches ${this.replicas} voters`, isSettled, LIMIT_MS);
     }
   }
 
   async connect(): Promise<Client> {
-    const path = join(this.image, 'dist/generated/key-value.client.js');
+    const path = join(project, 'dist/generated/key-value.client.js');
     const generated = (await import(path)) as {
       KeyValueClient: { entities(cluster: Cluster, name: string): Store };
     };
@@ -150,18 +134,6 @@ type Exercises = Readonly<Record<string, (nodes: Deployment) => Promise<void>>>;
 
 /** No call may fail. */
 const PLANNED: Exercises = {
-  async 'roll out a new version'(nodes) {
-    await nodes.roll(second);
-    const { cluster, store } = await nodes.connect();
-    // The load has written this key before the roll-out, with the key as its value.
-    const entity = store.get('0/0') as KeyValue & { size(): Promise<number> };
-    deepStrictEqual(await entity.size(), '0/0'.length);
-    await cluster.close();
-  },
-  async 'roll back'(nodes) {
-    await run(`npx decoraft rollback --force --addresses ${nodes.addresses.join()}`);
-    await nodes.roll(first);
-  },
   'restart one by one': (nodes) => nodes.roll(),
   async 'replace the leader by an empty disk'(nodes) {
     const leader = await nodes.findLeader();
@@ -181,12 +153,12 @@ const PLANNED: Exercises = {
     nodes.subnet++;
     await nodes.roll();
   },
-  async 'open a volume from a second container'(nodes) {
-    const { options } = nodes.containers.get(0)!;
+  async 'open a volume from a second host'(nodes) {
+    const { options } = nodes.hosts.get(0)!;
     const variables = { ...options.instance.variables, DECORAFT_LISTEN: '0.0.0.0:2100' };
     const instance = { ...options.instance, names: ['twin'], variables };
-    const twin = new Container({ ...options, instance, ip: '10.0.254.1' });
-    await until('the second container is refused', () => twin.output.includes('is in use'), LIMIT_MS);
+    const twin = new Host({ ...options, instance, ip: '10.0.254.1' });
+    await until('the second host is refused', () => twin.output.includes('is in use'), LIMIT_MS);
     match(twin.output, /is in use by process 1 on /);
     deepStrictEqual(await twin.exitCode, 1);
     await twin.stop('SIGKILL');
@@ -211,7 +183,7 @@ const UNPLANNED: Exercises = {
 /** Cuts the power of two nodes and restores it, and prints how closely the probes of the third follow. */
 async function measureProbes(nodes: Deployment, role: 'leader' | 'follower'): Promise<void> {
   const ordinal = ((await nodes.findLeader()) + (role === 'leader' ? 0 : 1)) % nodes.replicas;
-  const survivor = nodes.containers.get(ordinal)!;
+  const survivor = nodes.hosts.get(ordinal)!;
   const others = nodes.ordinals.filter((other) => other !== ordinal);
   const measureUntil = async (isReady: boolean): Promise<number> => {
     const startMs = performance.now();
@@ -283,15 +255,7 @@ async function drill(nodes: Deployment): Promise<void> {
 
 // The first process of a namespace has no default action.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
-const chosen = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PLATFORMS);
-ok(
-  chosen.every((name) => name in PLATFORMS),
-  `choose among ${Object.keys(PLATFORMS).join(', ')}`,
-);
 console.log(`After a failure, the logs stay in ${directory}.`);
 await build();
-for (const name of chosen) {
-  console.log(name);
-  await drill(new Deployment(PLATFORMS[name as keyof typeof PLATFORMS](first, secret)));
-}
+await drill(new Deployment(readUnit(join(project, 'shop.service'), secret)));
 rmSync(directory, { recursive: true });
