@@ -24,7 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { DevLoop, type DevProgram } from './dev-loop.js';
+import { DevLoop, type DevProgram } from './dev/loop.js';
 import { reportProblems, reportStale, reportWritten } from './report.js';
 import {
   type CliCommand,

@@ -4,13 +4,13 @@
  * - `main.ts` connects the process to `run.ts`, which loads and runs one command. commander parses the
  *   arguments and writes the help. `command.ts` has the shared types and parsers, and `output.ts` formats
  *   numbers and tables.
- * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `dev.ts`, `check.ts`,
+ * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `check.ts`,
  *   `explain.ts`, `simulate.ts`, `inspect.ts`, `backup.ts` and `force-new-cluster.ts`.
  * - `cluster/` has the commands for a running cluster, and `history/` those that read a backup or a log.
  * - `release/` keeps code as releases, and finds earlier code in git.
  * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of
  *   simulations.
- * - `dev-loop.ts` brings a saved file to running nodes, for `dev.ts` and `vite.ts`.
+ * - `dev/` brings a saved file to running nodes, for `decoraft dev` and vite. Start with `loop.ts`.
  * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.
  *
  * Commands only print; `@decoraft/codegen`, `decoraft/testing` and `decoraft/server` do the work.

@@ -81,7 +81,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>>
     },
     dev: {
       summary: 'Run your nodes; generate and restart them when you save a file.',
-      load: async () => (await import('./dev.js')).devCommand,
+      load: async () => (await import('./dev/dev.js')).devCommand,
     },
     generate: {
       summary: 'Generate typed clients and operation tables from machine classes.',

@@ -17,10 +17,10 @@ import { createSecret } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readEnvFile } from './credentials.js';
-import { DevLoop } from './dev-loop.js';
+import { DevLoop } from './dev/loop.js';
 import { describeProblem } from './report.js';
-import { type DevUser, type Middleware, serveTokens } from './vite-login.js';
-import { DevNodes, type ModuleServer } from './vite-nodes.js';
+import { type DevUser, type Middleware, serveTokens } from './dev/vite-login.js';
+import { DevNodes, type ModuleServer } from './dev/vite-nodes.js';
 
 /** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
 export interface ViteConfig {

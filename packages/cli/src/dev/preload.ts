@@ -1,11 +1,11 @@
 /**
  * `decoraft dev` preloads this module into its program and the program's children. It connects each node that
- * starts there to `dev-links.ts`. It imports no other code of Decoraft, of which the program has its own copy.
+ * starts there to `links.ts`. It imports no other code of Decoraft, of which the program has its own copy.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
-import type { NodeMessage } from './dev-links.js';
+import type { NodeMessage } from './links.js';
 
 const path = new URL(import.meta.url).searchParams.get('socket')!;
 

@@ -4,11 +4,11 @@ import type { CurrentDrafts } from 'decoraft/internal/server';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename, resolve, sep } from 'node:path';
-import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
-import { readEnvFile } from './credentials.js';
-import { DevLinks } from './dev-links.js';
-import type { DevProgram, ImportGraph } from './dev-loop.js';
-import { generateOnChange } from './generate.js';
+import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
+import { readEnvFile } from '../credentials.js';
+import { DevLinks } from './links.js';
+import type { DevProgram, ImportGraph } from './loop.js';
+import { generateOnChange } from '../generate.js';
 
 /** Longer than the time after which `cluster.ts` of the starter kills its nodes, so that no node outlives it. */
 const KILL_AFTER_MS = 15_000;

@@ -27,7 +27,7 @@ const RESPONSE_TIMEOUT_MS = 30_000;
  */
 export class DevLinks {
   /** The module that each process must preload. */
-  readonly preload = new URL('dev-preload.js', import.meta.url);
+  readonly preload = new URL('preload.js', import.meta.url);
   readonly #directory = mkdtempSync(join(tmpdir(), 'decoraft-dev-'));
   readonly #server = createServer((socket) => this.#accept(socket));
   readonly #links = new Map<Socket, Link>();

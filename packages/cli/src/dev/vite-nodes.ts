@@ -1,9 +1,9 @@
-/** Runs nodes inside a dev server, for `dev-loop.ts`. */
+/** Runs nodes inside a dev server, for `loop.ts`. */
 import { getErrorMessage } from 'decoraft/internal/base';
 import type { CurrentDrafts } from 'decoraft/internal/server';
 import type { DecoraftNode, NodeOptions } from 'decoraft/server';
 import { resolve } from 'node:path';
-import type { DevProgram, ImportGraph } from './dev-loop.js';
+import type { DevProgram, ImportGraph } from './loop.js';
 
 interface LoadedModule {
   readonly file: string | null;
