@@ -1,5 +1,5 @@
 /**
- * Runs in a container beside the nodes: a writer, and two live queries on a client of their own. Both clients have the
+ * Runs in the network of the nodes: a writer, and two live queries on a client of their own. Both clients have the
  * default options, and last for the whole drill. Each line of the input is a {@link Request}. A check prints a
  * {@link Report}.
  */
@@ -22,7 +22,7 @@ export interface Report {
   readonly stored: number;
 }
 
-/** Has the queries that `workspace.ts` adds. */
+/** Includes the queries that `workspace.ts` adds. */
 interface Entity extends KeyValue {
   readonly live: { read(): LiveQuery<string | null>; getRelease(): LiveQuery<number> };
   search(): Promise<number>;

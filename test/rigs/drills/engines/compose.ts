@@ -16,7 +16,11 @@ export class Compose implements Platform {
 
   async start(): Promise<void> {
     // Fills the cache, so that no compiler competes with the nodes later.
-    for (const build of ['second', 'newer-node'] as const) await this.#workspace.buildImage(build);
+    for (const build of ['second', 'newer-node'] as const) {
+      this.#build = build;
+      await this.#run('build');
+    }
+    this.#build = 'first';
     await this.#run('build', 'decoraft');
     await this.#run(...UP, '--build');
     deepStrictEqual(new Set(await this.#inspect('.Config.Image')).size, 1, 'the nodes must share one image');
