@@ -11,7 +11,7 @@ const SYSTEMS = { Decoraft: TEAL, etcd: GREY, Skeleton: LIGHT_GREY };
 /** By file name. `columns` has the colours of bars by heading, and `curves` those of lines by row label. */
 const PLOTS = {
   'replicated-application': {
-    title: 'Operations per second of a marketplace on three nodes; each pair has its own scale',
+    title: 'Operations per second on three nodes; each pair has its own scale',
     columns: { Decoraft: TEAL, PostgreSQL: GREY },
     scalesEachRow: true,
   },
