@@ -38,9 +38,12 @@ export function emitRelease(build: Build, bundle: Bundle): string {
     );
   const locateLayer = (layer: string): string =>
     locate(isAbsolute(runtime) ? `../${layer}/index.js` : runtime);
-  // Code without that part is recovered for a log of 1.0.0-rc.2, in which such runs have completed.
-  const tracksGenerators = isWorkflow(build) && BUNDLE_PART in code.fingerprint;
-  const script = toScript(bundle, tracksGenerators);
+  // Code without that part is recovered for a log of 1.0.0-rc.2, whose entries must keep their outcomes.
+  const isRecovered = !(BUNDLE_PART in code.fingerprint);
+  const script = toScript(bundle, {
+    tracksGenerators: isWorkflow(build) && !isRecovered,
+    marksErrors: !isRecovered,
+  });
   // Other modules are optional ones that the bundler has not found.
   const required = bundle.required.filter((name) => isBuiltin(name) || isDecoraft(name, false));
   const statements = [

@@ -31,6 +31,13 @@ export interface Line {
   readonly parts: readonly (SourceLine & { readonly column: number })[];
 }
 
+interface ScriptOptions {
+  /** True for a workflow: see `generators.ts`. */
+  readonly tracksGenerators?: boolean;
+  /** Whether to mark the errors that the user's own code creates: see `guards.ts`. */
+  readonly marksErrors?: boolean;
+}
+
 type SourceFinder = Pick<Bundle, 'findSource'>;
 
 /** Whole statements of a bundle. */
@@ -56,14 +63,13 @@ const MAX_KEPT_CHARACTERS = 3_000_000;
 const kept = new Map<string, Module>();
 let keptCharacters = 0;
 
-/** @param tracksGenerators True for a workflow: see `generators.ts`. */
-export function toScript(bundle: Bundle, tracksGenerators = false): Script {
+export function toScript(bundle: Bundle, options: ScriptOptions = {}): Script {
   const modules = splitModules(bundle.text);
   const statements = modules.flatMap(({ file }) => file.statements);
   const imports = statements.filter(ts.isImportDeclaration);
   const exported = statements.find(ts.isExportDeclaration)!;
   const className = (exported.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
-  const converted = convertModules(modules, bundle, tracksGenerators);
+  const converted = convertModules(modules, bundle, options);
   const helpers = emitGuardHelpers(converted.flatMap(({ insertions }) => insertions));
   const omitted = imports.filter(isReleaseImport).flatMap(listImportedNames);
   const head = [...helpers, ...omitted.map((name) => `var ${name};`)];
@@ -108,7 +114,7 @@ function parseModule(text: string): Module {
 function convertModules(
   modules: readonly Module[],
   bundle: Bundle,
-  tracksGenerators: boolean,
+  { marksErrors = true, tracksGenerators = false }: ScriptOptions,
 ): readonly GuardedCode[] {
   let lineCount = 0;
   const placed = modules.map((module) => {
@@ -132,13 +138,14 @@ function convertModules(
       .map((_, line) => finder.findSource(line, Infinity));
     const paths = new Set(places.map((place) => place?.path));
     const key = JSON.stringify([
+      marksErrors,
       tracksGenerators,
       leaves.map(({ pos }) => pos),
       [...paths],
       places.map((place) => place?.line),
     ]);
     if (module.converted?.key !== key) {
-      const guards = planGuards(guarded, new Set(leaves), (node) => isOwnCode(node, finder));
+      const guards = planGuards(guarded, new Set(leaves), (node) => marksErrors && isOwnCode(node, finder));
       module.converted = { key, code: insertGuards(file, finder, guards, tracksGenerators) };
     }
     return module.converted.code;
