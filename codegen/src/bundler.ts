@@ -53,13 +53,15 @@ export function listModuleFiles(specifier: string, directory: string) {
 
 /**
  * Returns the files that each file of some programs imports at run time, without packages. Paths are absolute.
+ * Returns `undefined` if the bundler cannot follow an import. The program may still work, for example if only
+ * production runs that import.
  *
- * @throws Error With the first problem, such as a syntax error.
+ * @throws Error With the first other problem, such as a syntax error.
  */
 export function readImports(
   programs: readonly string[],
   directory: string,
-): ReadonlyMap<string, readonly string[]> {
+): ReadonlyMap<string, readonly string[]> | undefined {
   const entry = programs.map((path) => `import ${JSON.stringify(path)};`).join('');
   const options: BuildOptions = {
     packages: 'external',
@@ -68,12 +70,17 @@ export function readImports(
     ignoreAnnotations: true,
   };
   const toAbsolute = (path: string): string => resolve(directory, path.replace(/ with \{.*/, ''));
-  return new Map(
-    Object.entries(build(entry, directory, options).metafile.inputs).map(([file, { imports }]) => [
-      toAbsolute(file),
-      imports.filter(({ external }) => !external).map(({ path }) => toAbsolute(path)),
-    ]),
-  );
+  try {
+    return new Map(
+      Object.entries(build(entry, directory, options).metafile.inputs).map(([file, { imports }]) => [
+        toAbsolute(file),
+        imports.filter(({ external }) => !external).map(({ path }) => toAbsolute(path)),
+      ]),
+    );
+  } catch (thrown) {
+    if (/Could not resolve|No loader is configured/.test(String(thrown))) return undefined;
+    throw thrown;
+  }
 }
 
 export interface BundleOptions {

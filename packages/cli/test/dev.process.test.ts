@@ -1,3 +1,4 @@
+import { readImports } from '@decoraft/codegen';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePeers, until } from '../../../test/support/node-process.js';
 import { machine as createMachine, Workspace } from './command.js';
@@ -70,6 +71,15 @@ test('three processes switch to a saved machine without a restart', { tags: 'lon
   setDefault("'missing'");
   await untilDefault('missing');
   expect(listPids()).toHaveLength(3);
+});
+
+test('an import that only production runs is not an error, unlike wrong syntax', () => {
+  const workspace = new Workspace({
+    'optional.ts': "if (process.env.PRODUCTION) await import('./dist/render.js');",
+    'broken.ts': 'const = ;',
+  });
+  expect(readImports([workspace.path('optional.ts')], workspace.root)).toBeUndefined();
+  expect(() => readImports([workspace.path('broken.ts')], workspace.root)).toThrow('broken.ts:1');
 });
 
 test('a program that ignores SIGTERM is killed', { tags: 'long' }, async () => {

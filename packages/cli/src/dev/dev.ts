@@ -69,6 +69,7 @@ class Program implements DevProgram {
     if (this.#afterStop || ofNodes.length === 0 || !ofNodes.every(existsSync)) return undefined;
     const entries = [resolve(cwd, this.#file), ...ofNodes];
     const imports = readImports(entries, cwd);
+    if (!imports) return undefined;
     // The graph omits packages, so the program may use any file of a linked one.
     const mayUse = (path: string, isInput: boolean): boolean => !isInput || !path.startsWith(cwd + sep);
     return { entries, mayUse, listImports: (path) => imports.get(path) ?? [] };
