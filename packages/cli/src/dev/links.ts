@@ -20,6 +20,12 @@ interface Link {
 }
 
 const RESPONSE_TIMEOUT_MS = 30_000;
+/** The path of a Unix socket has at most 103 bytes on macOS, of which our own names take 26. */
+const MAX_PARENT_BYTES = 77;
+
+function getParentDirectory(): string {
+  return process.platform === 'win32' || Buffer.byteLength(tmpdir()) <= MAX_PARENT_BYTES ? tmpdir() : '/tmp';
+}
 
 /**
  * The connections of `decoraft dev` to the nodes of its program, which may run in any of its child processes. They
@@ -28,7 +34,7 @@ const RESPONSE_TIMEOUT_MS = 30_000;
 export class DevLinks {
   /** The module that each process must preload. */
   readonly preload = new URL('preload.js', import.meta.url);
-  readonly #directory = mkdtempSync(join(tmpdir(), 'decoraft-dev-'));
+  readonly #directory = mkdtempSync(join(getParentDirectory(), 'decoraft-dev-'));
   readonly #server = createServer((socket) => this.#accept(socket));
   readonly #links = new Map<Socket, Link>();
   /** For a node that starts later than the others. */
@@ -37,7 +43,8 @@ export class DevLinks {
 
   constructor() {
     const path = join(process.platform === 'win32' ? '\\\\?\\pipe' : '', this.#directory, 'nodes');
-    this.#server.listen(path);
+    // If a sandbox forbids the socket, no node connects, and each save restarts the program.
+    this.#server.on('error', () => undefined).listen(path);
     this.preload.searchParams.set('socket', path);
   }
 
@@ -51,9 +58,16 @@ export class DevLinks {
     const sent = Promise.all(Array.from(this.#links.keys(), (socket) => this.#send(socket)));
     const responses = await withTimeout(systemClock, RESPONSE_TIMEOUT_MS, sent, () => {
       this.#hasLostNode = true;
-      return new Error(`a node did not respond within ${RESPONSE_TIMEOUT_MS} ms; save again to restart it`);
+      return new Error(
+        `a node did not respond within ${RESPONSE_TIMEOUT_MS} ms; ` +
+          'look for an endless loop in a constructor or at the top level of a module, and save again to restart the node',
+      );
     });
-    for (const response of responses) if (response?.kind === 'refused') throw new Error(response.reason);
+    for (const response of responses) {
+      if (!response)
+        throw new Error('a node has exited while it loaded the new code; save again to restart it');
+      if (response.kind === 'refused') throw new Error(response.reason);
+    }
   }
 
   close(): void {

@@ -40,9 +40,9 @@ export interface ImportGraph {
 
 /** The program that runs the nodes. The loop makes one call at a time, and reports its errors. */
 export interface DevProgram {
-  /** Returns `undefined` unless a node is running. Throws if the program would not load. */
+  /** Returns `undefined` unless a node is running and its imports are known. Throws if the program would not load. */
   readGraph(): ImportGraph | undefined;
-  /** Fails if a node refuses the drafts. */
+  /** Fails if a node refuses the drafts, exits or does not respond. */
   offer(drafts: CurrentDrafts): Promise<void>;
   restart(): Promise<void> | void;
 }
@@ -138,9 +138,7 @@ export class DevLoop {
   async #offer(program: DevProgram, { builds }: GenerateResult, edited: readonly Build[]): Promise<void> {
     const idsByName = new Map(builds.map((build) => [getFullName(build), build.code.id]));
     const drafts = Array.from(this.#namesById, ([id, name]) => [id, idsByName.get(name)!] as const);
-    await program.offer(Object.fromEntries(drafts)).catch((cause: unknown) => {
-      throw new Error(`the previous code keeps running: ${getErrorMessage(cause)}`, { cause });
-    });
+    await program.offer(Object.fromEntries(drafts));
     if (edited.length > 0) this.#listener.offered?.(edited.map(({ name }) => name));
   }
 

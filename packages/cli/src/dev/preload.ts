@@ -22,7 +22,7 @@ subscribe('decoraft.dev', (published) => {
       offerDrafts(JSON.parse(line));
       send({ kind: 'accepted' });
     } catch (thrown) {
-      send({ kind: 'refused', reason: String(thrown) });
+      send({ kind: 'refused', reason: thrown instanceof Error ? thrown.message : String(thrown) });
     }
   });
 });

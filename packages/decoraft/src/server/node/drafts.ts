@@ -4,7 +4,7 @@
  * this: no RPC method leads here.
  */
 import { channel } from 'node:diagnostics_channel';
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, getErrorMessage } from '../../base/index.js';
 import { type CurrentDrafts, isProduction, selectDrafts } from '../../project/index.js';
 import type { DecoraftNode } from './assemble-node.js';
 
@@ -23,10 +23,10 @@ export function offerDrafts({ groups }: DecoraftNode, drafts: CurrentDrafts): vo
   const undo = selectDrafts(drafts);
   try {
     refresh();
-  } catch (thrown) {
+  } catch (cause) {
     undo();
     refresh();
-    throw thrown;
+    throw new Error(`the previous code keeps running: ${getErrorMessage(cause)}`, { cause });
   }
   for (const raft of groups.values()) raft.switchToDrafts();
 }
