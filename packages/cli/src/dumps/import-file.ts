@@ -32,6 +32,8 @@ export interface ImportFile {
   readonly table?: TableDescription | undefined;
   /** The moment of that dump, in milliseconds since 1970. */
   readonly dumpedMs?: number | undefined;
+  /** For the rows of a table in a dump: the file with the fields and the owners of their entities. */
+  readonly owners?: Pick<ImportFile, 'path' | 'table'> | undefined;
 }
 
 export interface FileRow {
@@ -50,7 +52,7 @@ export interface KeyColumns {
 const isCsv = (path: string): boolean => /\.csv$/i.test(path);
 
 export async function* readRows(
-  { path, table }: ImportFile,
+  { path, table }: Pick<ImportFile, 'path' | 'table'>,
   onRead: (bytes: number) => void,
 ): AsyncGenerator<FileRow> {
   if (isCsv(path)) yield* readCsv(path, onRead);

@@ -119,7 +119,11 @@ async function describeFile(path: string, into: string | undefined): Promise<Imp
   if (ext === '.duckdb') throw new UsageError(`${path} is a database; dump to a folder, and import that`);
   const manifest = await readDumpManifest(folder).catch(() => undefined);
   const table = manifest?.tables.find((each) => getTablePath(folder, each.name) === path);
-  const source = { path, table, dumpedMs: table && manifest?.timeMs };
+  const parent = manifest?.tables.find(
+    (each) => table?.field && !each.field && each.machine === table.machine,
+  );
+  const owners = parent && { path: getTablePath(folder, parent.name), table: parent };
+  const source = { path, table, owners, dumpedMs: table && manifest?.timeMs };
   if (table && into === undefined) return { ...source, machine: table.machine, field: table.field };
   const [, machine = '', field] = /^(.*?)(?:\.([^.]*))?$/s.exec(into ?? name)!;
   return { ...source, machine, field: field || undefined };

@@ -116,7 +116,8 @@ export class Importer {
     if (known) return known;
     const target = await this.#destination.begin(group, machine, dumpedMs);
     const machineId = `${group} ${machine} ${dumpedMs}`;
-    const erased = this.#erased.get(machineId) ?? new ErasedKeys(target);
+    const dumpedGroup = this.#invocation.options.group === undefined ? group : undefined;
+    const erased = this.#erased.get(machineId) ?? (await ErasedKeys.read(target, file, dumpedGroup));
     const opened = { reader: new RowReader(file, target, this.#invocation.options), erased };
     this.#erased.set(machineId, erased);
     this.#opened.set(fileId, opened);
