@@ -112,6 +112,25 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(budget.left()).toBe(1_000);
 });
 
+attack('guide/model-your-data.md: Club', 'a stranger only joins with a current invitation', () => {
+  const clubs = open(entities(printed.Club), user('ada'));
+  const club = clubs.get('c');
+  club.found();
+  for (const id of ['bob', 'late']) club.invite(id);
+  clubs.$principal = user('eve');
+  expect(() => club.found()).toThrow('exists');
+  expect(() => club.invite('eve')).toThrow(DENIED);
+  expect(() => club.reply(true)).toThrow('no invitation');
+  expect(() => clubs.byInvited({ prefix: 'bob', limit: 50 })).toThrow(DENIED);
+  clubs.$principal = user('bob');
+  expect(clubs.byInvited({ prefix: 'bob', limit: 50 }).items).toMatchObject([{ entity: 'c' }]);
+  club.reply(true);
+  club.invite('cy');
+  clubs.$advance(8 * 86_400_000);
+  clubs.$principal = user('late');
+  expect(() => club.reply(true)).toThrow('expired');
+});
+
 attack(EDITOR, 'only members reach the notes, and a removal takes effect at once', () => {
   const receivers = { people: entities(printed.Person), notes: entities(printed.Note) };
   const options = { name: 'workspaces', receivers, principal: user('ada') };

@@ -1,5 +1,11 @@
 import { unreachable } from 'decoraft/internal/base';
-import type { GenerateResult, Problem, StaleFile, Written } from '@decoraft/codegen';
+import {
+  type GenerateResult,
+  parseReleasePath,
+  type Problem,
+  type StaleFile,
+  type Written,
+} from '@decoraft/codegen';
 import { relative } from 'node:path';
 import type { Terminal } from './command.js';
 
@@ -139,10 +145,22 @@ export function reportWritten(
 ): void {
   for (const path of written) terminal.print(`wrote ${relative(terminal.cwd, path)}`);
   for (const path of removed) terminal.print(`removed ${relative(terminal.cwd, path)}`);
+  for (const line of describeNewReleases(written, terminal.cwd)) terminal.print(line);
   const upToDate = result.files.length - written.length;
   terminal.print(
     `${countClasses(result)}: ${count(written.length, 'file')} written, ${upToDate} up to date.`,
   );
+}
+
+/** Explains the releases that the generator has written by itself. */
+export function describeNewReleases(written: readonly string[], cwd: string): readonly string[] {
+  return written
+    .filter(parseReleasePath)
+    .map(
+      (path) =>
+        `The migration needs the previous code, which is now the release ${relative(cwd, path)}. Commit it. ` +
+        'To start over instead, see "Changes to a machine that has data" in docs/guide/generator.md.',
+    );
 }
 
 /** Prints stale files. Returns whether there are any. */

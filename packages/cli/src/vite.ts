@@ -18,7 +18,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readEnvFile } from './credentials.js';
 import { DevLoop } from './dev/loop.js';
-import { describeProblem } from './report.js';
+import { describeNewReleases, describeProblem } from './report.js';
 import { type DevUser, type Middleware, serveTokens } from './dev/vite-login.js';
 import { DevNodes, type ModuleServer } from './dev/vite-nodes.js';
 
@@ -43,6 +43,7 @@ export interface ViteServer extends ModuleServer {
     add(paths: readonly string[]): unknown;
   };
   readonly ws: {
+    readonly clients: { readonly size: number };
     send(payload: OverlayError | { readonly type: 'update'; readonly updates: [] }): void;
     on(event: 'connection', listener: () => void): unknown;
   };
@@ -200,6 +201,9 @@ class Run {
     const { logger } = this.#config;
     const loop = new DevLoop(this.#generator, {
       generated: (result) => this.#report(server, result),
+      written: (_, { written }) => {
+        for (const line of describeNewReleases(written, this.#cwd)) logger.info(`${PLUGIN_NAME}: ${line}`);
+      },
       offered: (names) => logger.info(`${PLUGIN_NAME}: switching to the new code of ${names.join(', ')}`),
       failed: (message) => {
         logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
@@ -262,6 +266,8 @@ class Run {
   }
 
   #showError(server: ViteServer): void {
-    if (this.#error) server.ws.send({ type: 'error', err: { ...this.#error, stack: '' } });
+    // Without a page, vite would keep the message for the next one, even if the error is corrected by then.
+    if (this.#error && server.ws.clients.size > 0)
+      server.ws.send({ type: 'error', err: { ...this.#error, stack: '' } });
   }
 }

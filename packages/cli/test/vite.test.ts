@@ -117,12 +117,16 @@ describe('vite dev', () => {
     onTestFinished(() => server.close());
     await server.listen();
     expect(workspace.read('generated/a.client.ts')).toContain('get(): Promise<string>');
-    const { payloads } = await openPage(server);
 
+    // This problem is corrected before a page opens.
+    workspace.write('a.machine.ts', machine('A', 'any'));
+    await until(() => messages.join().includes('type-any'));
     workspace.write('a.machine.ts', machine('A', 'number'));
     await until(() => workspace.read('generated/a.client.ts').includes('get(): Promise<number>'));
+    const { payloads } = await openPage(server);
     workspace.write('b.machine.ts', machine('B'));
     await until(() => workspace.has('generated/b.client.ts'));
+    expect(payloads.filter(isProblem)).toEqual([]);
 
     workspace.write('a.machine.ts', machine('A', 'any'));
     await until(() => payloads.some(isProblem));

@@ -22,6 +22,9 @@ describe('an index over entities', () => {
     expect(() => members.get('new').rename('Ada')).toThrow(
       /^AlreadyExists: members.byName: this value is already taken; choose another one$/,
     );
+    expect(() => members.get('new').rename('Ada')).toThrow(
+      expect.objectContaining({ plainMessage: 'this value is already taken; choose another one' }),
+    );
     expect([members.get('bob').card().name, members.keys()]).toEqual(['Bob', ['bob', 'secret key']]);
   });
 

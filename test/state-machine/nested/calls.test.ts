@@ -72,7 +72,9 @@ describe('a command that calls other entities', () => {
     const { office } = openOffice();
     expect(() => office.callWrongly('office', 'a')).toThrow('office is a single machine; send it a message');
     expect(() => office.callWrongly('teams', 'a')).toThrow('teams has no @cmd, @qry or @index leave');
-    expect(() => office.callWrongly('membres', 'a')).toThrow('the group runs no machine membres');
+    expect(() => office.callWrongly('membres', 'a')).toThrow(
+      /the group runs no machine membres.*`receivers`/,
+    );
     expect(() => office.callWrongly('members', '')).toThrow('the key of an entity must be a string');
   });
 

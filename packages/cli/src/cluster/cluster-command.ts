@@ -43,6 +43,7 @@ const NEXT_STEPS: NextSteps = {
   Unavailable:
     'Check the addresses, and that a majority runs: `curl HOST:PORT/readyz` and the log show the state of a node.',
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
+  AlreadyExists: 'A unique index has refused the value, and nothing has changed.',
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   ResourceExhausted: 'Run `decoraft faults` to see the call with its stack.',
   Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',

@@ -96,9 +96,11 @@ export class DecoraftError extends Error {
 
   /**
    * The message without prefixes, to show to users. For `CommandRejected`, it is the message that the machine
-   * or service has thrown: `the title is empty`. For other codes, it is `message` without the code.
+   * or service has thrown: `the title is empty`. For other codes, it is `message` without the code,
+   * and for `AlreadyExists` also without the index.
    */
   get plainMessage(): string {
+    if (this.code === 'AlreadyExists') return getErrorMessageWithoutCode(this).replace(/^.*: /, '');
     const message = this.code === 'CommandRejected' ? getDetail(this, 'message') : undefined;
     if (typeof message !== 'string') return getErrorMessageWithoutCode(this);
     // The machine may have thrown a DecoraftError, whose message starts with its code.

@@ -50,7 +50,7 @@ export interface TestMachineOptions<Receivers extends Machines = Machines> {
   /** The first value of {@link TestMachineControls.$principal}. */
   readonly principal?: Principal;
   /**
-   * The name under which the machine is registered, for messages to itself. The name of its class by default.
+   * The name under which the machine is registered, for messages and `ref`. The name of its class by default.
    */
   readonly name?: string;
   /** Further machines or entities by name, for its messages and steps. `$receivers` has their operations. */
@@ -387,7 +387,7 @@ class MachineDriver implements TestMachineControls {
       cause = this.#bugs.find(
         ({ error }) => thrown.code === 'PermissionDenied' || thrown.message.includes(error.message),
       );
-      throw prependFrames(thrown, cause && readStack(cause));
+      throw prependFrames(adviseOnReceiver(thrown), cause && readStack(cause));
     } finally {
       for (const bug of this.#bugs.splice(0))
         if (bug !== cause)
@@ -450,4 +450,13 @@ function toNondeterminismError(differed: NondeterministicCommand): DecoraftError
       : `${machine}.${command} is not deterministic: ${what}${path} was ${first}, and ${second} in a second run; ` +
         'use only arguments, fields and this.context';
   return new DecoraftError('Internal', message, { data: differed });
+}
+
+/** Replaces advice about nodes, which a unit test does not have. */
+function adviseOnReceiver(error: DecoraftError): DecoraftError {
+  error.message = error.message.replace(
+    /(runs no machine (\S+); check the name), and that all nodes register it(?:; retry later)?/,
+    "$1, and pass { name: '$2' } to testMachine, or add it to the option `receivers`",
+  );
+  return error;
 }

@@ -40,10 +40,10 @@ export function entities<Machine extends StateMachine>(
   options: EntityOptions = {},
 ): Entities<Machine> {
   if (typeof type !== 'function') {
-    throw new DecoraftError(
-      'InvalidArgument',
-      `entities takes a class, got ${typeof type}; write entities(Room), not entities(new Room())`,
-    );
+    const remedy = type
+      ? 'write entities(Room), not entities(new Room())'
+      : 'check that generated/operations.js still exports it';
+    throw new DecoraftError('InvalidArgument', `entities takes a class, got ${typeof type}; ${remedy}`);
   }
   assertSameCopy(type.prototype, type.name);
   // Registration validates this instance like any machine. It never runs a call.

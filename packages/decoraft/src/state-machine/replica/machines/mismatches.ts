@@ -115,7 +115,9 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
 /** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
 export function createUnregisteredError({ name, names, release }: ActivatedOperations): DecoraftError {
   const was = JSON.stringify(names ?? name);
-  const missing = `release ${release} of machine ${name}`;
+  // The first name identifies the machine, so a build that has only the last name lacks it too.
+  const unregistered = names ? `${name} (first named ${names[0]})` : name;
+  const missing = `release ${release} of machine ${unregistered}`;
   const problem = `the log contains ${missing}, but this build does not register it`;
   const remedies =
     `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`. ` +
@@ -123,7 +125,7 @@ export function createUnregisteredError({ name, names, release }: ActivatedOpera
     'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
   return new DecoraftError('SchemaMismatch', message, {
-    data: { missing, unrunnable: name, unregistered: name },
+    data: { missing, unrunnable: name, unregistered },
   });
 }
 
