@@ -125,64 +125,76 @@ async function replay(archive: string, group: string): Promise<void> {
 beforeAll(() => bundleProgram(PROGRAM));
 afterEach(closeAll);
 
-it('rolls to the next semantics under load, goes back, switches, and restores both parts of the log', async () => {
-  useProductionMode();
-  const peers = await freePeers(IDS);
-  const addresses = Object.values(peers);
-  const deployment = later(new Deployment(peers));
-  await Promise.all(IDS.map((id) => deployment.restart(id, 'current')));
-  const cluster = later(await connect(addresses, { token: await createWriterToken() }));
-  const admins = ['main', 'shop'].map((group) =>
-    later(new ClusterAdmin({ addresses, group, secret: SECRET })),
-  );
-  const setHeld = (isHeld: boolean) => Promise.all(admins.map((admin) => admin.setUpgradesHeld(isHeld)));
-  const oldRun = getErrands(cluster).get('0');
-  await oldRun.start();
-  const oldParcel = await oldRun.getParcel();
-  const load = new Load(cluster);
-  const unchanged = { constant: ['current'], behaviour: ['current'] };
+it(
+  'rolls to the next semantics under load, goes back, switches, and restores both parts of the log',
+  { tags: 'long' },
+  async () => {
+    useProductionMode();
+    const peers = await freePeers(IDS);
+    const addresses = Object.values(peers);
+    const deployment = later(new Deployment(peers));
+    await Promise.all(IDS.map((id) => deployment.restart(id, 'current')));
+    const cluster = later(await connect(addresses, { token: await createWriterToken() }));
+    const admins = ['main', 'shop'].map((group) =>
+      later(new ClusterAdmin({ addresses, group, secret: SECRET })),
+    );
+    const setHeld = (isHeld: boolean) => Promise.all(admins.map((admin) => admin.setUpgradesHeld(isHeld)));
+    const oldRun = getErrands(cluster).get('0');
+    await oldRun.start();
+    const oldParcel = await oldRun.getParcel();
+    const load = new Load(cluster);
+    const unchanged = { constant: ['current'], behaviour: ['current'] };
 
-  // While upgrades are held, the next release follows the current rules, so the nodes can go back.
-  await setHeld(true);
-  await deployment.roll('next');
-  expect(await load.observe()).toEqual(unchanged);
-  await deployment.roll('current');
-  await setHeld(false);
+    // While upgrades are held, the next release follows the current rules, so the nodes can go back.
+    await setHeld(true);
+    await deployment.roll('next');
+    expect(await load.observe()).toEqual(unchanged);
+    await deployment.roll('current');
+    await setHeld(false);
 
-  // Without a hold, the groups wait for their last member, and then switch once.
-  await deployment.roll('next', ['a', 'b']);
-  expect(await load.observe()).toEqual(unchanged);
-  await deployment.roll('next', ['c']);
-  const switched = { constant: ['current', 'next'], behaviour: ['current', 'next'] };
-  await expect.poll(() => load.observe(), { timeout: 30_000 }).toEqual(switched);
-  await expect(deployment.restart('c', 'current')).rejects.toThrow(REFUSAL);
-  expect(await load.observe()).toEqual(switched);
+    // Without a hold, the groups wait for their last member, and then switch once.
+    await deployment.roll('next', ['a', 'b']);
+    expect(await load.observe()).toEqual(unchanged);
+    await deployment.roll('next', ['c']);
+    const switched = { constant: ['current', 'next'], behaviour: ['current', 'next'] };
+    await expect.poll(() => load.observe(), { timeout: 30_000 }).toEqual(switched);
+    await expect(deployment.restart('c', 'current')).rejects.toThrow(REFUSAL);
+    expect(await load.observe()).toEqual(switched);
 
-  // A run replays its code from the start, so it keeps the rules under which it has begun.
-  const newRun = getErrands(cluster).get('1');
-  await newRun.start();
-  expect(findUuidRelease(await newRun.getParcel())).toBe('next');
-  expect(await oldRun.getParcel()).toBe(oldParcel);
+    // A run replays its code from the start, so it keeps the rules under which it has begun.
+    const newRun = getErrands(cluster).get('1');
+    await newRun.start();
+    expect(findUuidRelease(await newRun.getParcel())).toBe('next');
+    expect(await oldRun.getParcel()).toBe(oldParcel);
 
-  await load.stop();
-  const lines = await getJournal(cluster).list();
-  expect(lines).toHaveLength(load.limits.length);
-  await cluster.close();
-  // A leader uploads the end of its log before it stops.
-  await Promise.all(deployment.processes.map((node) => node.kill('SIGTERM')));
-  expect(deployment.processes.map(({ output }) => output).join('')).not.toContain('differs between');
+    await load.stop();
+    const lines = await getJournal(cluster).list();
+    expect(lines).toHaveLength(load.limits.length);
+    await cluster.close();
+    // A leader uploads the end of its log before it stops.
+    await Promise.all(deployment.processes.map((node) => node.kill('SIGTERM')));
+    expect(deployment.processes.map(({ output }) => output).join('')).not.toContain('differs between');
 
-  // The backup spans both versions, so only the next release can read all of it.
-  const { archive, workspace } = deployment;
-  await expect(replay(archive, 'main')).rejects.toThrow(REFUSAL);
-  using _ = addVersion(NEXT);
-  for (const group of ['main', 'shop']) await replay(archive, group);
-  const dataDir = workspace.path('restored');
-  const address = peers['a']!;
-  await restoreBackup({ ...createCode(), directory: dataDir, id: 'a', address, from: archive, key: SECRET });
-  await using node = await start({ dataDir, peers: { a: address } });
-  await using restored = await signIn(node);
-  expect(await getJournal(restored).list()).toEqual(lines);
-  expect(await probeLimit(restored, 'restored')).toBe('next');
-  expect(await getErrands(restored).get('0').getParcel()).toBe(oldParcel);
-}, 300_000);
+    // The backup spans both versions, so only the next release can read all of it.
+    const { archive, workspace } = deployment;
+    await expect(replay(archive, 'main')).rejects.toThrow(REFUSAL);
+    using _ = addVersion(NEXT);
+    for (const group of ['main', 'shop']) await replay(archive, group);
+    const dataDir = workspace.path('restored');
+    const address = peers['a']!;
+    await restoreBackup({
+      ...createCode(),
+      directory: dataDir,
+      id: 'a',
+      address,
+      from: archive,
+      key: SECRET,
+    });
+    await using node = await start({ dataDir, peers: { a: address } });
+    await using restored = await signIn(node);
+    expect(await getJournal(restored).list()).toEqual(lines);
+    expect(await probeLimit(restored, 'restored')).toBe('next');
+    expect(await getErrands(restored).get('0').getParcel()).toBe(oldParcel);
+  },
+  300_000,
+);

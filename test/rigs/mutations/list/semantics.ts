@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src/state-machine';
-const test = 'test/semantics/rehearsal/rehearsal.process.test.ts';
+const test = 'test/semantics/switch.test.ts';
 
 export const SEMANTICS: readonly Mutation[] = [
   {
