@@ -127,7 +127,7 @@ afterEach(closeAll);
 
 it(
   'rolls to the next semantics under load, goes back, switches, and restores both parts of the log',
-  { tags: 'long' },
+  { tags: 'long', timeout: 300_000 },
   async () => {
     useProductionMode();
     const peers = await freePeers(IDS);
@@ -196,5 +196,4 @@ it(
     expect(await probeLimit(restored, 'restored')).toBe('next');
     expect(await getErrands(restored).get('0').getParcel()).toBe(oldParcel);
   },
-  300_000,
 );
