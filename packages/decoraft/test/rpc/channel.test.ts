@@ -393,7 +393,8 @@ describe.each(transports)('a channel $name', ({ create }) => {
   test('sends the frames of one turn in one message, both ways', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
-    const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
+    // With a real clock, a pause of the process would end the server's slice of work, and so its message.
+    const rig = await Rig.start([echo], { transport: { ...transport, dialer }, clock: new VirtualClock() });
     const before = { ...sizes };
     await Promise.all(Array.from({ length: 50 }, () => rig.call('echo', bytes(1, 2, 3))));
     expect(sizes.sent - before.sent).toBe(1);
@@ -403,7 +404,8 @@ describe.each(transports)('a channel $name', ({ create }) => {
   test('ends a turn after its microtasks, not at the first of them', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
-    const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
+    // With a real clock, a pause of the process would end the server's slice of work, and so its message.
+    const rig = await Rig.start([echo], { transport: { ...transport, dialer }, clock: new VirtualClock() });
     const before = sizes.sent;
     const calls: Promise<unknown>[] = [];
     for (let index = 0; index < 20; index++) {
@@ -417,7 +419,8 @@ describe.each(transports)('a channel $name', ({ create }) => {
   test('sends the first part of a large turn early, and the rest in few messages', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
-    const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
+    // With a real clock, a pause of the process would end the server's slice of work, and so its message.
+    const rig = await Rig.start([echo], { transport: { ...transport, dialer }, clock: new VirtualClock() });
     const before = sizes.sent;
     const calls = Array.from({ length: 3_000 }, () => rig.call('echo', bytes(1, 2, 3)));
     const early = sizes.sent - before;
