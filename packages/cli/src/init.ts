@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander';
 import { findLockPath, generate } from '@decoraft/codegen';
+import { getEngineInstallCommand } from 'decoraft/internal/storage';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
@@ -98,7 +99,7 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
     '',
     'Next:',
     // For a version that was never published, `npm install` could download a stranger's packages.
-    ...(readManifest().isReleased ? [...enter, '  npm install'] : [create, ...enter]),
+    ...(readManifest().isReleased ? [...enter, ...listInstallSteps()] : [create, ...enter]),
     '  npm test            tests the machine with simulated faults',
     ...(isReact
       ? ['  npm start           serves the page and runs a node']
@@ -108,6 +109,13 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
           '  npm run client      calls the cluster; run it in another terminal',
         ]),
   ];
+}
+
+/** The sample has entities, and npm only installs RocksDB on the versions of Node.js that it declares. */
+function listInstallSteps(): readonly string[] {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+  const isDeclared = major >= 24 || (major === 22 && minor >= 18);
+  return isDeclared ? ['  npm install'] : ['  npm install', `  ${getEngineInstallCommand()}`];
 }
 
 /** Quotes a path in a way that every shell accepts. */

@@ -124,13 +124,16 @@ void test('refuses other contents under a published version', () => {
 });
 
 void test('npx decoraft init in an empty folder creates a project that passes its tests and starts', async () => {
-  assert.match(read(['npx', '--yes', 'decoraft', 'init'], newcomer), /^Next:\n {2}npm install$/m);
-  read(['npm', 'install'], newcomer);
+  const steps = read(['npx', '--yes', 'decoraft', 'init'], newcomer);
+  assert.match(steps, /^Next:\n {2}npm install$/m);
+  for (const step of steps.match(/npm install.*/g)) read(step.split(' '), newcomer);
   assert.equal(read(['npx', 'decoraft', '--version'], newcomer), VERSION);
   assert.match(read(['npm', 'test'], newcomer), /pass 3/);
   writeFileSync(join(project, 'src/peers.ts'), `export const peers = ${JSON.stringify(peers)};\n`);
   const cluster = start('npm', ['start'], newcomer);
-  await until('a leader is elected', () => cluster.output.includes(' is now leader'), LIMIT_MS);
+  await until('a leader is elected', () => cluster.output.includes(' is now leader'), LIMIT_MS).catch(() =>
+    assert.fail(cluster.output),
+  );
   assert.match(read(['npm', 'run', 'client'], newcomer), /^current: hello at /m);
 });
 

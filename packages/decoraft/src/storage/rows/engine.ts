@@ -70,11 +70,15 @@ async function load(): Promise<OpenEngine> {
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
     return (path, options) => engine.open(path, { ...getOptions(), ...options });
   } catch (cause) {
-    // npm skips both on Node.js 20 unless they are named. Saved, the binary would break other platforms.
-    const command = `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
+    const command = getEngineInstallCommand();
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
+}
+
+/** npm skips both packages on Node.js 20 unless they are named. Saved, the binary would break other platforms. */
+export function getEngineInstallCommand(): string {
+  return `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
 }
 
 /** Returns bounds that the binding can take. They may include rows outside of the range. */
