@@ -43,9 +43,14 @@ export class Greeter extends RpcService {
   /** Waits until the caller cancels, and records it. */
   @rpc async *wait(): AsyncGenerator<string> {
     const { signal } = this.context;
-    yield 'waiting';
-    await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
-    this.seen.push('waited');
+    const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve));
+    try {
+      yield 'waiting';
+      await aborted;
+    } finally {
+      // A busy server may end the stream at the `yield`, before it has requested another item.
+      if (signal.aborted) this.seen.push('waited');
+    }
   }
 
   @rpc bytes(length: number): Uint8Array {
