@@ -18,3 +18,7 @@ it('plainMessage of any other error lacks only the code', () => {
   const error = new DecoraftError('Unavailable', 'a: no node responds', { data: { message: 'other' } });
   expect(error.plainMessage).toBe('a: no node responds');
 });
+
+it('plainMessage keeps the colons of an AlreadyExists that no index has thrown', () => {
+  expect(new DecoraftError('AlreadyExists', 'name taken: Ada').plainMessage).toBe('name taken: Ada');
+});

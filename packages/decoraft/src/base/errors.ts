@@ -100,7 +100,8 @@ export class DecoraftError extends Error {
    * and for `AlreadyExists` also without the index.
    */
   get plainMessage(): string {
-    if (this.code === 'AlreadyExists') return getErrorMessageWithoutCode(this).replace(/^.*: /, '');
+    if (this.code === 'AlreadyExists' && getDetail(this, 'indexName'))
+      return getErrorMessageWithoutCode(this).replace(/^.*: /, '');
     const message = this.code === 'CommandRejected' ? getDetail(this, 'message') : undefined;
     if (typeof message !== 'string') return getErrorMessageWithoutCode(this);
     // The machine may have thrown a DecoraftError, whose message starts with its code.
