@@ -169,8 +169,7 @@ export class ClusterAdmin {
    */
   async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
     const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;
-    const { nodes } = await this.survey();
-    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    const addresses = listReachable(await this.survey());
     const response = await this.#client.call(GROUP_METHOD.rollBack, encodeValue(request), {
       addresses,
       timeoutMs,
@@ -381,8 +380,7 @@ export class ClusterAdmin {
 
   async #openEraser(subject: DataSubject): Promise<Eraser> {
     const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;
-    const { nodes } = await this.survey();
-    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    const addresses = listReachable(await this.survey());
     const call = async (part: string, request: object): Promise<unknown> => {
       const leader = this.#getLeader(part);
       return decodeValue(
@@ -452,8 +450,7 @@ export class ClusterAdmin {
     const { timeoutMs = 30_000 } = this.#options;
     const survey = await this.survey();
     check?.(survey);
-    const addresses = survey.nodes.filter(({ info }) => info).map(({ address }) => address);
-    return this.#client.call(method, payload, { addresses, timeoutMs });
+    return this.#client.call(method, payload, { addresses: listReachable(survey), timeoutMs });
   }
 
   async #query(address: string, cluster?: number): Promise<NodeReport> {
@@ -468,6 +465,10 @@ export class ClusterAdmin {
       return { address, error: DecoraftError.from(thrown) };
     }
   }
+}
+
+function listReachable({ nodes }: ClusterSurvey): string[] {
+  return nodes.filter(({ info }) => info).map(({ address }) => address);
 }
 
 function mergeFailedCalls(members: readonly MemberFaults[]): readonly ReportedCall[] {
