@@ -333,7 +333,7 @@ it('neither server nor browser bundles install the compiler of the generator', (
   expect(wants('@decoraft/cli')).toContain('ts-morph');
 });
 
-// `release:test` also runs `npm ci` and `npm test` in such a project.
+// The drill `publish` also runs `npm ci` and `npm test` in such a project.
 describe('a new project', () => {
   let cluster: ChildProcess | undefined;
 

@@ -51,7 +51,7 @@ const faults = new Faults({ nodes, workers, network, record: openJournal(journal
 process.on('exit', () => processes.forEach((child) => void child.kill()));
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
-console.log(`soak:jobs: ${minutes} minutes, seed ${seed}, in ${directory}`);
+console.log(`drill jobs: ${minutes} minutes, seed ${seed}, in ${directory}`);
 const violations = await soak().catch((error: unknown) => [getErrorMessage(error)]);
 await Promise.all(processes.map((child) => child.kill()));
 printSummary(readJournal(journalPath));
@@ -146,7 +146,7 @@ function parseOptions(): { minutes: number; seed: number } {
       throw new Error(`--seed must be 1 to 10 digits, got '${values.seed}'`);
     return { minutes: Number(values.minutes), seed: Number(values.seed) };
   } catch (error) {
-    console.error(`soak:jobs: ${getErrorMessage(error)}`);
+    console.error(`drill jobs: ${getErrorMessage(error)}`);
     return process.exit(2);
   }
 }

@@ -1,4 +1,4 @@
-/** The buyers and the checks of bookings, for the swarm and for `drill:checkouts`. */
+/** The buyers and the checks of bookings, for the swarm and for the drill `checkouts`. */
 import { isRejected, type RunStatus } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { DecoraftError, hasCode, type Random } from 'decoraft/internal/base';
