@@ -30,12 +30,14 @@ const PARTS = {
     `npm run drill -- jobs --minutes ${size(1, 30)}`,
   ],
   drills: [
+    // Always at its full size: in its first seconds, the callers open a thousand connections.
+    'npm run drill -- overload http',
+    `npm run drill -- overload --seconds ${size(10, 60)} command query index live service`,
     `npm run drill -- bad-release --accounts ${size(3_000, 100_000)}`,
     `npm run drill -- checkouts ${size('--checkouts 500 --buyers 20', '--checkouts 10000')}`,
     `npm run drill -- disk --every ${size(8, 1)}`,
     `npm run drill -- grow --entities ${size('2000 --rate 20', 200_000)}`,
     'npm run drill -- hosts',
-    `npm run drill -- overload --seconds ${size(10, 60)}`,
     `npm run drill -- transfers --transfers ${size(20_000, 1_000_000)}`,
     'npm run drill -- upgrade',
   ],

@@ -189,16 +189,18 @@ function awaitFirstValue(live: LiveQuery<unknown>): Promise<void> {
   });
 }
 
-/** `fetch` would cost this process several times as much. */
+/** `fetch` or an `AbortSignal` would cost this process much more, and it shares its processors with the nodes. */
 function send(url: string, body?: string): Promise<void> {
   const headers = { 'content-type': 'application/json' };
-  const options = { method: body ? 'POST' : 'GET', headers, signal: AbortSignal.timeout(timeoutMs) };
+  const options = { method: body ? 'POST' : 'GET', headers };
   return new Promise((resolve, reject) => {
     const sent = request(url, options, (response) => {
       response.resume();
       if (response.statusCode === 200) resolve();
       else reject(new Error(`HTTP ${response.statusCode}`));
     });
+    const timer = setTimeout(() => sent.destroy(new Error('no response')), timeoutMs);
+    sent.on('close', () => clearTimeout(timer));
     sent.on('error', reject).end(body);
   });
 }
