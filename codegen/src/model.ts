@@ -120,6 +120,8 @@ export interface CodeModel {
   readonly defers: readonly string[];
   /** The operations that it calls with `ref`. The method is `*` if the code passes the result of `ref` on. */
   readonly links: readonly LinkModel[];
+  /** The names of machines that the class passes to `ref`, except computed ones. */
+  readonly receiverNames: readonly string[];
   readonly misuses: readonly Misuse[];
   /** Empty unless it is a workflow. May contain duplicates. */
   readonly serviceUses: readonly ServiceUse[];

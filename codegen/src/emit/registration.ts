@@ -64,6 +64,7 @@ export function emitFacts({
 
 function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports): readonly string[] {
   const { model, releases } = build;
+  const { receiverNames } = model.code;
   const names = releases.map((release) => imports.value(release.path, 'default', `release${release.number}`));
   // A node looks for a package from the generated file, where another version may be installed.
   const sources = Object.entries(model.code.sources)
@@ -78,6 +79,7 @@ function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports):
     ...emitProperties({
       isReleased: isReleased(build) || undefined,
       earlierServiceCalls: listEarlierServiceCalls(build),
+      receiverNames: receiverNames.length > 0 ? receiverNames : undefined,
       isBuiltIn: isBuiltIn(model) || undefined,
       sources: Object.fromEntries(sources),
     }),

@@ -45,6 +45,9 @@ export const Booth: typeof Source = defineOperations(Source, TABLE, {
       'calls Booth.read': 'qry 94791605',
     },
   },
+  receiverNames: [
+    'booths',
+  ],
   sources: {
     '../booth.machine.ts': 'e15157c7',
   },

@@ -1,7 +1,9 @@
 /** Nested calls and unique indexes on three nodes with sockets, tokens and the HTTP API. */
+import { startNode } from 'decoraft/server';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createRequest, readReply } from '../../http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { freePeers } from '../../support/node-process.js';
 import { collect } from '../../support/streams.js';
 import { MemberClient } from './generated/member.client.js';
 import { PurseClient } from './generated/purse.client.js';
@@ -87,4 +89,20 @@ it('serves an index over HTTP, to those whom its access admits', async () => {
   });
   expect((await request('members/bySkill?limit=9')).body).toHaveProperty('items.length', 5);
   expect(await request('members/byName?limit=9')).toMatchObject({ status: 403 });
+});
+
+it('warns at the start of each receiver that is not registered', async () => {
+  const { purses, ...others } = createOffice();
+  const logged: string[] = [];
+  const node = await startNode({
+    id: 'a',
+    peers: await freePeers(['a']),
+    dataDir: ':memory:',
+    machines: { ...others, wallets: purses },
+    logger: { log: (_level, message) => logged.push(message) },
+  });
+  await node.close();
+  const warnings = logged.filter((message) => message.includes('with ref'));
+  expect(warnings).toContainEqual(expect.stringMatching(/^wallets calls 'purses'.*register it/));
+  expect(warnings.filter((message) => !message.includes("'purses'"))).toEqual([]);
 });

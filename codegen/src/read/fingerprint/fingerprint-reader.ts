@@ -44,6 +44,7 @@ export const NO_CODE: CodeModel = {
   queries: '',
   defers: [],
   links: [],
+  receiverNames: [],
   misuses: [],
   serviceUses: [],
   takesArguments: false,
@@ -114,6 +115,7 @@ export class FingerprintReader {
         ...partitions.parts,
       },
       links,
+      receiverNames: [...new Set(allUnits.flatMap(({ receiverNames }) => receiverNames))].toSorted(),
       misuses: [
         ...indexes.misuses,
         ...partitions.misuses,

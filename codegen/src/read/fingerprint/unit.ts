@@ -36,6 +36,8 @@ export class Unit implements Route {
   readonly defers: string[] = [];
   /** See `CodeModel.links`. */
   readonly links: Omit<LinkModel, 'isLogged'>[] = [];
+  /** See `CodeModel.receiverNames`. */
+  readonly receiverNames: string[] = [];
   readonly serviceUses: ServiceUse[] = [];
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
@@ -260,6 +262,8 @@ export class Unit implements Route {
     const receiverPath = symbol?.declarations?.[0]?.getSourceFile().fileName;
     if (verb === 'send') this.defers.push(`${symbol?.name ?? ''}.${name}`);
     else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, receiverPath, method });
+    const registered = address[0] && checker.getTypeAtLocation(address[0]);
+    if (verb !== 'send' && registered?.isStringLiteral()) this.receiverNames.push(registered.value);
     this.#tokens.push(`${verb} ${name} ${address.length}`);
     address.forEach(this.#write);
     return true;

@@ -43,6 +43,11 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'reads Fan.$keys': '*',
     },
   },
+  receiverNames: [
+    'articles',
+    'fans',
+    'users',
+  ],
   sources: {
     '../conduit.machine.ts': 'a4dcb8e6',
     '../types.ts': '53516f19',

@@ -27,6 +27,11 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
       'reads User.username': 'qry 2759935865',
     },
   },
+  receiverNames: [
+    'articles',
+    'fans',
+    'users',
+  ],
   sources: {
     '../conduit.machine.ts': 'a4dcb8e6',
     '../types.ts': '53516f19',

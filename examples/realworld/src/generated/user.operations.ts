@@ -47,6 +47,11 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       'reads Fan.lists': 'qry 95809819',
     },
   },
+  receiverNames: [
+    'articles',
+    'fans',
+    'users',
+  ],
   sources: {
     '../conduit.machine.ts': 'a4dcb8e6',
     '../types.ts': '53516f19',

@@ -22,6 +22,9 @@ export const Urn: typeof Source = defineOperations(Source, TABLE, {
       'calls Urn.fill': 'cmd 3098359042',
     },
   },
+  receiverNames: [
+    'urns',
+  ],
   sources: {
     '../shelf.machine.ts': '151d292d',
   },

@@ -36,6 +36,9 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       'calls Member.swapNames': 'cmd 3617062390',
     },
   },
+  receiverNames: [
+    'members',
+  ],
   sources: {
     '../office.machine.ts': 'ea73102f',
   },

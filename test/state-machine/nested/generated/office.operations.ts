@@ -33,6 +33,10 @@ export const Office: typeof Source = defineOperations(Source, TABLE, {
       'reads Purse.balance': 'qry 3397593296',
     },
   },
+  receiverNames: [
+    'members',
+    'purses',
+  ],
   sources: {
     '../office.machine.ts': 'ea73102f',
   },

@@ -38,6 +38,9 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
       'reads Purse.balance': 'qry 3397593296',
     },
   },
+  receiverNames: [
+    'purses',
+  ],
   sources: {
     '../office.machine.ts': 'ea73102f',
   },

@@ -21,6 +21,9 @@ export const Sheet: typeof Source = defineOperations(Source, TABLE, {
       'calls Team.has': 'qry 839640879',
     },
   },
+  receiverNames: [
+    'teams',
+  ],
   sources: {
     '../office.machine.ts': 'ea73102f',
   },

@@ -24,6 +24,10 @@ export const Firm: typeof Source = defineOperations(Source, TABLE, {
       'reads Till.read': 'qry 2411222837',
     },
   },
+  receiverNames: [
+    'memos',
+    'tills',
+  ],
   sources: {
     '../firm.machine.ts': '0d0a9715',
   },

@@ -35,6 +35,10 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
       'calls Till.book': 'cmd 3098359042',
     },
   },
+  receiverNames: [
+    'firms',
+    'tills',
+  ],
   sources: {
     '../firm.machine.ts': '0d0a9715',
   },

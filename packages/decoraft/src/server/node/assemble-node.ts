@@ -23,6 +23,7 @@ import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
 import { checkEarlierServiceCalls } from '../workflows/check-services.js';
+import { checkReceivers } from './check-receivers.js';
 import { checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
@@ -247,6 +248,7 @@ export async function assembleNode(
     ports.logger.log('warn', warning);
   if (hasAuthentication(node))
     for (const warning of checkSharedMachines(node, listServed())) ports.logger.log('warn', warning);
+  for (const warning of new Set(checkReceivers(listServed()))) ports.logger.log('warn', warning);
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {

@@ -65,7 +65,8 @@ export interface Ref extends CreateRef {
  * to the first slash. A split keeps those together. If any other class uses `ref`, its group cannot be split.
  *
  * @param type The class of the receiver. Only gives the names and types of its methods.
- * @param machine The name under which the receiver is registered with `entities(…)`.
+ * @param machine The name under which the receiver is registered with `entities(…)`. If it is a constant that
+ *   the group lacks, a node warns at its start.
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
  *   `PermissionDenied`. They throw `InvalidArgument` above a limit, outside of the partition, for a command in a
  *   query, and for a command of an entity whose own command is still running. They throw `Unavailable` while an index

@@ -54,6 +54,8 @@ export interface MachineFacts {
   readonly isReleased?: boolean;
   /** The methods that only earlier releases call, such as `bank.pay`, each with the last such release. */
   readonly earlierServiceCalls?: Readonly<Record<string, number>>;
+  /** The names of machines that the class passes to `ref`, except computed ones. */
+  readonly receiverNames?: readonly string[];
   /** Whether the class is part of Decoraft, so that it runs from its package, and not from a bundle. */
   readonly isBuiltIn?: boolean;
   /** The further entry points of Decoraft that the draft uses, so that it shares their copy with the program. */

@@ -1,0 +1,16 @@
+import { getDefinition } from '../../state-machine/index.js';
+import type { ServedGroup } from '../group/node-groups.js';
+
+/**
+ * Returns a warning for each name that a machine passes to `ref`, but that its group does not register. It is not an
+ * error, because this application may never reach that call.
+ */
+export function* checkReceivers(groups: Iterable<ServedGroup>): Iterable<string> {
+  for (const { machines } of groups) {
+    for (const [caller, machine] of machines) {
+      const { receiverNames = [] } = getDefinition(machine.constructor);
+      for (const name of receiverNames.filter((receiver) => !machines.has(receiver)))
+        yield `${caller} calls '${name}' with ref, but its group has no such machine; register it, or correct the name`;
+    }
+  }
+}
