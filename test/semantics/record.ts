@@ -321,8 +321,12 @@ async function rollBackAndErase(node: DecoraftNode, cluster: Cluster): Promise<v
   await getPurses(user).get('ivy').add(3);
   await admin.erase({ principal: 'ivy', includesCreated: true });
   await using operator = await signIn(node, { secret: SECRET });
-  // The import of an older dump receives this erasure.
-  await beginImport(operator.group('shop'), 'purses', Date.now() - DAY_MS);
+  const address = { machine: 'purses', key: 'ivy' };
+  const target = { ...address, origin: { ...address, dumpedMs: Date.now() - DAY_MS } };
+  assert.equal(
+    await importData(operator.group('shop'), target, { kind: 'fields', fields: { sum: 3 } }),
+    'erased',
+  );
   admin.close();
 }
 

@@ -5,7 +5,8 @@ import {
   IMPORT_DATA,
   IMPORT_NAME,
   type ImportedData,
-  type ImportStatus,
+  type ImportOrigin,
+  type ImportResult,
 } from 'decoraft/internal/protocol';
 import { encodeImportedData } from 'decoraft/internal/state-machine';
 
@@ -16,19 +17,26 @@ interface Target {
   /** Absent for a single machine. */
   readonly key?: string;
   readonly overwrites?: boolean;
+  readonly origin?: ImportOrigin;
 }
 
-export async function beginImport(group: Group, machine: string, dumpedMs = 0): Promise<void> {
-  await group.command(toCall(BEGIN_IMPORT, [machine, dumpedMs]));
+export async function beginImport(group: Group, machine: string): Promise<void> {
+  await group.command(toCall(BEGIN_IMPORT, [machine]));
 }
 
 export function importData(
   group: Group,
-  { key, machine, overwrites = false }: Target,
+  { key, machine, origin, overwrites = false }: Target,
   data: ImportedData,
-): Promise<ImportStatus[]> {
-  const call = toCall(IMPORT_DATA, [machine, key ?? '', new Secret(encodeImportedData(data)), overwrites]);
-  return group.command({ ...call, key, keyMachine: machine }) as Promise<ImportStatus[]>;
+): Promise<ImportResult> {
+  const call = toCall(IMPORT_DATA, [
+    machine,
+    key ?? '',
+    new Secret(encodeImportedData(data)),
+    overwrites,
+    origin,
+  ]);
+  return group.command({ ...call, key, keyMachine: machine }) as Promise<ImportResult>;
 }
 
 function toCall({ id, name }: typeof IMPORT_DATA, args: unknown[]) {

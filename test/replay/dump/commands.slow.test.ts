@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MAIN, Workspace } from '../../../packages/cli/test/command.js';
 import { PAGES } from '../../support/documentation.js';
+import { beginImport, importData } from '../../support/imports.js';
 import { freePeers } from '../../support/node-process.js';
 import { useProductionMode } from '../../support/production.js';
 import { call } from '../../rigs/swarm/feature.js';
@@ -161,22 +162,44 @@ it('turns the Map of a single machine into entities, and keeps an erased one out
 });
 
 it('leaves out of an import what the cluster has erased since the dump', async () => {
-  const { client } = await start();
+  const { client } = await start(() => ({
+    machines: { shelves: entities(Shelf), racks: entities(Shelf), bins: entities(Shelf) },
+  }));
   workspace.write('shelves.csv', '_key,_owner,name\nkept,bob,A\nerased,bob,B\ndestroyed,ada,C\n');
   await decoraft('import shelves.csv');
   const [goods] = fc.sample(GOODS, { numRuns: 1, seed: 1 });
   for (const key of ['kept', 'erased', 'destroyed']) await call(client, 'shelves', key).run('put', goods);
   await decoraft('dump shelves --to old');
+  await decoraft('dump shelves_goods --to rows');
   await call(client, 'shelves', 'destroyed').run('remove');
   for (const subject of ['shelves/erased', '--principal=ada'])
     expect(await workspace.run('erase', subject, '--force')).toMatchObject({ code: 0, errors: '' });
-  expect(await decoraft('import old/shelves_goods.jsonl')).toBe(
-    'shelves.goods: 1 unchanged, 2 erased since the dump\n',
-  );
+  expect(await decoraft('import rows')).toBe('shelves.goods: 1 unchanged, 2 erased since the dump\n');
   expect(await decoraft('import old')).toBe(
     'shelves: 1 unchanged, 2 erased since the dump\nshelves.goods: 1 unchanged, 2 erased since the dump\n',
   );
   expect(await decoraft('import shelves.csv')).toBe('shelves: 2 created, 1 unchanged\n');
+
+  const move = () => decoraft('import old/shelves.jsonl --into racks');
+  expect(await move()).toBe('racks: 1 created, 2 erased since the dump\n');
+  await workspace.run('erase', 'racks/kept', '--force');
+  expect(await move()).toBe('racks: 3 erased since the dump\n');
+
+  await decoraft('import rows/shelves_goods.jsonl --into bins.goods');
+  expect(await decoraft('sql --csv', 'select _key, _owner from bins')).toBe('_key,_owner\nkept,bob\n');
+});
+
+it('leaves out the rest of a user who is erased during an import', async () => {
+  const { client } = await start();
+  const origin = { machine: 'jugs', owner: 'ada', dumpedMs: Date.now() - 60_000 };
+  const data = { kind: 'fields', fields: { cents: 1 }, owner: 'ada' } as const;
+  const store = (key: string) =>
+    importData(client, { machine: 'jugs', key, origin: { ...origin, key } }, data);
+  await beginImport(client, 'jugs');
+  expect(await store('early')).toEqual(['created']);
+  await workspace.run('erase', '--principal=ada', '--force');
+  expect(await store('late')).toBe('erased');
+  expect(await decoraft('sql --csv', 'select count(*) as n from jugs')).toBe('n\n0\n');
 });
 
 it('shows runs and timers, refuses to round an integer, and logs its operator', async () => {

@@ -3,6 +3,7 @@ import { CsvError, parse } from 'csv-parse';
 import {
   checkEntityKey,
   type ImportedData,
+  type ImportOrigin,
   type ImportTarget,
   isPlainObject,
   parseStateTypes,
@@ -32,8 +33,6 @@ export interface ImportFile {
   readonly table?: TableDescription | undefined;
   /** The moment of that dump, in milliseconds since 1970. */
   readonly dumpedMs?: number | undefined;
-  /** For the rows of a table in a dump: the file with the fields and the owners of their entities. */
-  readonly owners?: Pick<ImportFile, 'path' | 'table'> | undefined;
 }
 
 export interface FileRow {
@@ -41,6 +40,13 @@ export interface FileRow {
   readonly line: number;
   /** In CSV, each cell is a text or null. Throws for invalid JSON. */
   readonly readCells: () => Cells;
+}
+
+export interface CheckedRow {
+  /** Empty for a single machine. */
+  readonly key: string;
+  readonly data: ImportedData;
+  readonly origin: ImportOrigin | undefined;
 }
 
 /** The columns that have the keys, in place of Decoraft's own. */
@@ -52,7 +58,7 @@ export interface KeyColumns {
 const isCsv = (path: string): boolean => /\.csv$/i.test(path);
 
 export async function* readRows(
-  { path, table }: Pick<ImportFile, 'path' | 'table'>,
+  { path, table }: ImportFile,
   onRead: (bytes: number) => void,
 ): AsyncGenerator<FileRow> {
   if (isCsv(path)) yield* readCsv(path, onRead);
@@ -117,8 +123,8 @@ export class RowReader {
     this.#rowColumn = rowKey;
   }
 
-  /** The key is empty for a single machine. Throws an error that names the column. */
-  read(given: Cells): { readonly key: string; readonly data: ImportedData } {
+  /** Throws an error that names the column. */
+  read(given: Cells): CheckedRow {
     const { field } = this.#file;
     const { hasKeys, state } = this.#target;
     const key = hasKeys ? this.#readKey(given[this.#keyColumn]) : '';
@@ -128,9 +134,15 @@ export class RowReader {
     const data: ImportedData =
       field === undefined
         ? { kind: 'fields', fields: value as Cells, owner }
-        : { kind: 'rows', field, rows: [[this.#readRowKey(given), value]] };
+        : { kind: 'rows', field, rows: [[this.#readRowKey(given), value]], owner };
     checkImportedData(state, data);
-    return { key, data };
+    return { key, data, origin: this.#findOrigin(given[COLUMN.key], owner) };
+  }
+
+  #findOrigin(key: unknown, owner: string | undefined): ImportOrigin | undefined {
+    const { dumpedMs, table } = this.#file;
+    if (!table || dumpedMs === undefined) return undefined;
+    return { dumpedMs, machine: table.machine, key: typeof key === 'string' ? key : '', owner };
   }
 
   #readKey(cell: unknown): string {

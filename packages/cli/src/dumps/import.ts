@@ -4,7 +4,7 @@ import {
   BEGIN_IMPORT,
   IMPORT_DATA,
   IMPORT_NAME,
-  type ImportStatus,
+  type ImportResult,
   type ImportTarget,
 } from 'decoraft/internal/protocol';
 import type { ImportDestination } from 'decoraft/internal/replay';
@@ -119,11 +119,7 @@ async function describeFile(path: string, into: string | undefined): Promise<Imp
   if (ext === '.duckdb') throw new UsageError(`${path} is a database; dump to a folder, and import that`);
   const manifest = await readDumpManifest(folder).catch(() => undefined);
   const table = manifest?.tables.find((each) => getTablePath(folder, each.name) === path);
-  const parent = manifest?.tables.find(
-    (each) => table?.field && !each.field && each.machine === table.machine,
-  );
-  const owners = parent && { path: getTablePath(folder, parent.name), table: parent };
-  const source = { path, table, owners, dumpedMs: table && manifest?.timeMs };
+  const source = { path, table, dumpedMs: table && manifest?.timeMs };
   if (table && into === undefined) return { ...source, machine: table.machine, field: table.field };
   const [, machine = '', field] = /^(.*?)(?:\.([^.]*))?$/s.exec(into ?? name)!;
   return { ...source, machine, field: field || undefined };
@@ -132,13 +128,13 @@ async function describeFile(path: string, into: string | undefined): Promise<Imp
 function toDestination(cluster: Cluster, signal: AbortSignal): ImportDestination {
   const options = { signal, timeoutMs: TIMEOUT_MS };
   return {
-    begin: (group, machine, dumpedMs) =>
-      cluster.group(group).command(toCall(BEGIN_IMPORT, machine, dumpedMs), options) as Promise<ImportTarget>,
-    store({ data, group, key, machine, overwrites }) {
-      const call = toCall(IMPORT_DATA, machine, key, new Secret(data), overwrites);
+    begin: (group, machine) =>
+      cluster.group(group).command(toCall(BEGIN_IMPORT, machine), options) as Promise<ImportTarget>,
+    store({ data, group, key, machine, origin, overwrites }) {
+      const call = toCall(IMPORT_DATA, machine, key, new Secret(data), overwrites, origin);
       return cluster
         .group(group)
-        .command({ ...call, key: key || undefined, keyMachine: machine }, options) as Promise<ImportStatus[]>;
+        .command({ ...call, key: key || undefined, keyMachine: machine }, options) as Promise<ImportResult>;
     },
   };
 }

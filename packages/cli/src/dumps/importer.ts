@@ -1,12 +1,11 @@
 /** Reads each file twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
-import { DEFAULT_GROUP, type ImportedData, type ImportStatus, toJson } from 'decoraft/internal/protocol';
+import { DEFAULT_GROUP, type ImportStatus, toJson } from 'decoraft/internal/protocol';
 import { COLUMN, encodeImportedData, type ImportDestination } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
 import { basename, relative } from 'node:path';
 import type { Invocation } from '../history/history-command.js';
-import { ErasedKeys } from './erased-keys.js';
-import { type ImportFile, type KeyColumns, readRows, RowReader } from './import-file.js';
+import { type CheckedRow, type ImportFile, type KeyColumns, readRows, RowReader } from './import-file.js';
 
 const MAX_PROBLEMS = 20;
 /** Bounds the memory. A later key that occurs twice counts as existing data when it is stored. */
@@ -25,17 +24,9 @@ export interface ImporterFlags extends KeyColumns {
 
 export type Counts = Record<ImportStatus | 'erased since the dump', number>;
 
-interface Row {
+interface Row extends CheckedRow {
   readonly line: number;
   readonly group: string;
-  readonly key: string;
-  readonly data: ImportedData;
-  readonly isErased: boolean;
-}
-
-interface OpenedFile {
-  readonly reader: RowReader;
-  readonly erased: ErasedKeys;
 }
 
 export class Importer {
@@ -44,9 +35,7 @@ export class Importer {
   readonly #invocation: Invocation<ImporterFlags>;
   readonly #destination: ImportDestination;
   /** By path and group. */
-  readonly #opened = new Map<string, OpenedFile>();
-  /** Shared by the files of one machine, group and dump. */
-  readonly #erased = new Map<string, ErasedKeys>();
+  readonly #readers = new Map<string, RowReader>();
 
   constructor(invocation: Invocation<ImporterFlags>, destination: ImportDestination) {
     this.#invocation = invocation;
@@ -71,9 +60,7 @@ export class Importer {
     const counts = { created: 0, replaced: 0, unchanged: 0, kept: 0, 'erased since the dump': 0 };
     let previous: Promise<unknown> | undefined;
     for await (const window of this.#readWindows(file, 'importing')) {
-      const wanted = window.filter(({ isErased }) => !isErased);
-      counts['erased since the dump'] += window.length - wanted.length;
-      const sending = Promise.all(joinRows(wanted).map((rows) => this.#send(file, rows, counts)));
+      const sending = Promise.all(joinRows(window).map((rows) => this.#send(file, rows, counts)));
       // It may fail before the next round awaits it.
       sending.catch(() => undefined);
       await previous;
@@ -96,9 +83,9 @@ export class Importer {
       const cells = this.#attempt(file, line, readCells);
       if (!cells) continue;
       const group = options.group ?? (cells[COLUMN.group] as string | undefined) ?? DEFAULT_GROUP;
-      const { erased, reader } = await this.#open(file, group);
+      const reader = await this.#open(file, group);
       const row = this.#attempt(file, line, () => reader.read(cells));
-      if (row) window.push({ line, group, ...row, isErased: erased.covers(row.key, row.data) });
+      if (row) window.push({ line, group, ...row });
       if (window.length < WINDOW_ROWS && readBytes - windowStart < WINDOW_BYTES) continue;
       signal.throwIfAborted();
       showProgress({ step, group: basename(file.path), done: readBytes, total });
@@ -109,36 +96,35 @@ export class Importer {
     yield window;
   }
 
-  async #open(file: ImportFile, group: string): Promise<OpenedFile> {
-    const { dumpedMs = 0, machine, path } = file;
-    const fileId = `${group} ${path}`;
-    const known = this.#opened.get(fileId);
-    if (known) return known;
-    const target = await this.#destination.begin(group, machine, dumpedMs);
-    const machineId = `${group} ${machine} ${dumpedMs}`;
-    const dumpedGroup = this.#invocation.options.group === undefined ? group : undefined;
-    const erased = this.#erased.get(machineId) ?? (await ErasedKeys.read(target, file, dumpedGroup));
-    const opened = { reader: new RowReader(file, target, this.#invocation.options), erased };
-    this.#erased.set(machineId, erased);
-    this.#opened.set(fileId, opened);
-    return opened;
+  async #open(file: ImportFile, group: string): Promise<RowReader> {
+    const id = `${group} ${file.path}`;
+    if (!this.#readers.has(id)) {
+      const target = await this.#destination.begin(group, file.machine);
+      this.#readers.set(id, new RowReader(file, target, this.#invocation.options));
+    }
+    return this.#readers.get(id)!;
   }
 
   /** Sends rows of one instance as one command. */
   async #send(file: ImportFile, rows: readonly Row[], counts: Counts): Promise<void> {
     const { overwrite: overwrites = false, skipExisting } = this.#invocation.options;
-    const { data, group, key, line } = rows[0]!;
+    const { data, group, key, line, origin } = rows[0]!;
     const joined =
       data.kind === 'rows' ? { ...data, rows: rows.flatMap((row) => (row.data as typeof data).rows) } : data;
     try {
-      const statuses = await this.#destination.store({
+      const result = await this.#destination.store({
         group,
         machine: file.machine,
         key,
         data: encodeImportedData(joined),
         overwrites,
+        origin,
       });
-      for (const [at, status] of statuses.entries()) {
+      if (result === 'erased') {
+        counts['erased since the dump'] += rows.length;
+        return;
+      }
+      for (const [at, status] of result.entries()) {
         counts[status] += 1;
         if (status === 'kept' && !skipExisting)
           this.#addProblem(file, rows[at]!.line, describeConflict(file, rows[at]!));
@@ -167,11 +153,11 @@ export class Importer {
   }
 }
 
-/** Returns the rows of each command. The rows of one table share a command. */
+/** Returns the rows of each command. The rows of one table share a command if they have the same origin. */
 function joinRows(window: readonly Row[]): readonly (readonly Row[])[] {
   const commands = new Map<unknown, Row[]>();
   for (const row of window) {
-    const id = row.data.kind === 'rows' ? `${row.group} ${row.key}` : row;
+    const id = row.data.kind === 'rows' ? JSON.stringify([row.group, row.key, row.origin?.key]) : row;
     if (!commands.has(id)) commands.set(id, []);
     commands.get(id)!.push(row);
   }

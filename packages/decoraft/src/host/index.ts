@@ -60,7 +60,6 @@ export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from 
 export { Duties, type Duty } from './duties/duty.js';
 export { ElectionPacer } from './peers/election-pacer.js';
 export { createNotLeaderError } from './common/errors.js';
-export { getErasureFingerprint } from './common/erased.js';
 export { getLeaderNode, type GroupHost } from './node/group-host.js';
 export { GroupMeters } from './common/group-meters.js';
 export { GroupRelay } from './services/group-relay.js';

@@ -1,6 +1,5 @@
 /** Repeats erasures in a restored state, before it is written. So the new cluster never has their data. */
 import { DecoraftError, getAccountHolder, NO_BYTES } from '../base/index.js';
-import { getErasureFingerprint } from '../host/index.js';
 import {
   DEFAULT_GROUP,
   type EntityAddress,
@@ -12,6 +11,7 @@ import {
   type CleanupFailures,
   type FailedCleanup,
   findTraces,
+  getErasureFingerprint,
   type Matcher,
   scanEntities,
 } from '../state-machine/features/erasure/index.js';

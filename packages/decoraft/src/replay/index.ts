@@ -63,4 +63,3 @@ export type { ImportDestination } from './dump/rehearsal.js';
 export { isMissing, type TableDescription, toUniqueName } from './dump/tables.js';
 // The command line copies the states that it compares and prints, and checks and encodes those that it imports.
 export { checkImportedData, copyGraph, encodeImportedData } from '../state-machine/index.js';
-export { getErasureFingerprint } from '../host/index.js';

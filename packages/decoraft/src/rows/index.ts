@@ -37,6 +37,7 @@ export {
   encodePrefix,
   type KeyKind,
   hashString,
+  hashUtf8,
   type KeySpace,
   listPrefixes,
   mayBeShortened,

@@ -202,8 +202,12 @@ function encodeStart(text: string): RowKey {
  */
 export function hashString(text: string): string {
   // JSON keeps lone surrogates apart. UTF-8 would replace them all by U+FFFD.
-  const digest = sha256(new TextEncoder().encode(JSON.stringify(text)));
-  return bytesToHex(digest.subarray(0, 16));
+  return hashUtf8(JSON.stringify(text));
+}
+
+/** Returns the first 128 bits of SHA-256, in hexadecimal. */
+export function hashUtf8(text: string): string {
+  return bytesToHex(sha256(new TextEncoder().encode(text)).subarray(0, 16));
 }
 
 function decodeString(encoded: RowKey): string {

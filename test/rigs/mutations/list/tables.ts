@@ -78,8 +78,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: an index takes long strings with the same start for equal',
     file: 'packages/decoraft/src/rows/ordered-keys.ts',
-    find: 'JSON.stringify(text)));',
-    replace: 'JSON.stringify(text.length)));',
+    find: 'JSON.stringify(text));',
+    replace: 'JSON.stringify(text.length));',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {

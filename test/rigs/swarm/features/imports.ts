@@ -2,7 +2,7 @@ import { cmd, index, qry, StateMachine, table } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
 import type { Random } from 'decoraft/internal/base';
-import type { ImportStatus } from 'decoraft/internal/protocol';
+import type { ImportResult, ImportStatus } from 'decoraft/internal/protocol';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, integerBetween } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -162,7 +162,7 @@ async function send(
   client: Cluster,
   key: string,
   { kind, overwrites, rows, text }: Step,
-): Promise<readonly ImportStatus[]> {
+): Promise<ImportResult> {
   const target = { machine: MACHINE, key, overwrites };
   if (kind === 'fields') return importData(client, target, { kind, fields: { label: text } });
   if (kind === 'rows')

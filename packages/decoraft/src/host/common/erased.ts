@@ -1,17 +1,6 @@
-/** The hashes under which erasures are remembered. Backups keep them, so they must never change. */
-import { createHash } from 'node:crypto';
-import type { EntityAddress, RepairProposal } from '../../protocol/index.js';
-import { listPrincipals } from '../../state-machine/features/erasure/index.js';
+import type { RepairProposal } from '../../protocol/index.js';
+import { getErasureFingerprint, listPrincipals } from '../../state-machine/features/erasure/index.js';
 import type { Replica } from '../../state-machine/index.js';
-
-/**
- * Returns the fingerprint of an entity, or of the ID of a principal. The hash must be cryptographic: with a
- * collision, a user could make a restore erase another.
- */
-export function getErasureFingerprint(target: EntityAddress | string): string {
-  const text = typeof target === 'string' ? `principal/${target}` : `${target.machine}/${target.key}`;
-  return createHash('sha256').update(text).digest().toString('hex', 0, 16);
-}
 
 /** Returns why a repair must be refused, if it may bring erased data back. */
 export function findErasedInRepair({ erasures }: Replica, repair: RepairProposal): string | undefined {

@@ -249,7 +249,7 @@ class Dumper {
             { $unreadable: readState(machine, entity.state!) },
             this.#createWriter(),
           );
-          yield* this.#visitTables(visited, { ...machine, key });
+          yield* this.#visitTables(visited, address, { ...machine, key });
         }
         this.#visitedCount += 1;
         yield;
@@ -281,10 +281,10 @@ class Dumper {
         yield;
       }
     }
-    yield* this.#visitTables(visited, awake);
+    yield* this.#visitTables(visited, address, awake);
   }
 
-  *#visitTables({ group, replica, rows }: Visited, instance: RegisteredMachine): Steps {
+  *#visitTables({ replica, rows }: Visited, address: RowAddress, instance: RegisteredMachine): Steps {
     for (const field of instance.tables) {
       const table = rows.get(field);
       if (!table) continue;
@@ -293,8 +293,7 @@ class Dumper {
       let after: string | undefined;
       do {
         const { items, next } = stored.page({ after, limit: ROWS_PER_PAGE });
-        for (const { key: row, value } of items)
-          table.add({ group, key: instance.key, row }, value, this.#createWriter());
+        for (const { key: row, value } of items) table.add({ ...address, row }, value, this.#createWriter());
         after = next;
         yield;
       } while (after !== undefined);

@@ -3,7 +3,8 @@ import {
   BEGIN_IMPORT,
   IMPORT_DATA,
   IMPORT_MACHINE,
-  type ImportStatus,
+  type ImportOrigin,
+  type ImportResult,
   type ImportTarget,
   machineId,
   type Operation,
@@ -21,13 +22,14 @@ export interface ImportRequest {
   readonly key: string;
   readonly data: string;
   readonly overwrites: boolean;
+  readonly origin: ImportOrigin | undefined;
 }
 
 /** Receives an import. The requests for one key take effect in the order of their calls. */
 export interface ImportDestination {
   /** Must precede the first request for that machine and group. See `BEGIN_IMPORT`. */
-  begin(group: string, machine: string, dumpedMs: number): Promise<ImportTarget>;
-  store(request: ImportRequest): Promise<readonly ImportStatus[]>;
+  begin(group: string, machine: string): Promise<ImportTarget>;
+  store(request: ImportRequest): Promise<ImportResult>;
   /** Must be awaited after about a thousand requests. */
   drain?(): Promise<void>;
 }
@@ -42,7 +44,7 @@ export class ImportRehearsal implements ImportDestination {
     this.#copy = copy;
   }
 
-  async begin(group: string, name: string, dumpedMs: number): Promise<ImportTarget> {
+  async begin(group: string, name: string): Promise<ImportTarget> {
     const parts = this.#parts.get(group) ?? [];
     this.#parts.set(group, parts);
     if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
@@ -56,17 +58,23 @@ export class ImportRehearsal implements ImportDestination {
       );
       applyLocally(replica, { ...all, machines, onlyFirst: false });
     }
-    return run(parts[0]!.replica, BEGIN_IMPORT, [name, dumpedMs]) as ImportTarget;
+    return run(parts[0]!.replica, BEGIN_IMPORT, [name]) as ImportTarget;
   }
 
-  async store({ data, group, key, machine, overwrites }: ImportRequest): Promise<readonly ImportStatus[]> {
+  async store({ data, group, key, machine, origin, overwrites }: ImportRequest): Promise<ImportResult> {
     const holder = this.#parts
       .get(group)!
       .find(
         ({ replica: { machines, split } }) =>
           key === '' || split.holds(machines.translateId(machineId(machine)), key),
       );
-    return run(holder!.replica, IMPORT_DATA, [machine, key, new Secret(data), overwrites]) as ImportStatus[];
+    return run(holder!.replica, IMPORT_DATA, [
+      machine,
+      key,
+      new Secret(data),
+      overwrites,
+      origin,
+    ]) as ImportResult;
   }
 
   async drain(): Promise<void> {

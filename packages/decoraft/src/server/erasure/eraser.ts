@@ -7,14 +7,17 @@
  * and search again.
  */
 import { type Clock, DecoraftError } from '../../base/index.js';
-import { getErasureFingerprint } from '../../host/index.js';
 import {
   DEFAULT_GROUP,
   type EntityAddress,
   getRootGroup,
   MAX_ERASED_ENTITIES,
 } from '../../protocol/index.js';
-import type { FailedCleanup, Finding } from '../../state-machine/features/erasure/index.js';
+import {
+  type FailedCleanup,
+  type Finding,
+  getErasureFingerprint,
+} from '../../state-machine/features/erasure/index.js';
 import { assertTracksOwners, checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
 import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 

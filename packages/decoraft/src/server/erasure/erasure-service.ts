@@ -1,7 +1,7 @@
 /** The leader's side of an erasure: small steps in one part of a group. `eraser.ts` puts them in order. */
 import type { Archive } from '../../archive/index.js';
 import { DecoraftError } from '../../base/index.js';
-import { getErasureFingerprint, getLeaderNode, type GroupHost, type RaftNode } from '../../host/index.js';
+import { getLeaderNode, type GroupHost, type RaftNode } from '../../host/index.js';
 import {
   checkEntityKey,
   encodeProposal,
@@ -21,6 +21,7 @@ import {
   exportLetter,
   exportRows,
   findTraces,
+  getErasureFingerprint,
   listOwnerAddresses,
   scanEntities,
 } from '../../state-machine/features/erasure/index.js';

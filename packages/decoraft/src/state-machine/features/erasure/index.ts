@@ -9,7 +9,7 @@
  *    a principal has only caused is shared: see `replica/timers/attribution.ts`.
  * 2. `export.ts` reads that data as JSON.
  * 3. `feature.ts` applies an entry, after `cleanup.ts` has called the entities. `memory.ts` remembers the entry by
- *    hashes, for repairs and restores.
+ *    hashes, for imports, repairs and restores.
  *
  * `server/erasure/` leads through all groups and parts. `replay/erase-again.ts` repeats erasures in a restore.
  *
@@ -25,6 +25,7 @@ export {
   exportRows,
   type RowPage,
 } from './export.js';
+export { getErasureFingerprint } from './memory.js';
 export {
   createMatcher,
   type Finding,

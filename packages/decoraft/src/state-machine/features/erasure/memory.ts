@@ -1,7 +1,16 @@
 import { ByteReader, ByteWriter } from '../../../base/index.js';
-import type { ErasureRecord } from '../../../protocol/index.js';
+import type { EntityAddress, ErasureRecord } from '../../../protocol/index.js';
+import { hashUtf8 } from '../../../rows/index.js';
 
 const FINGERPRINTS_PER_CHUNK = 700;
+
+/**
+ * Returns the fingerprint of an entity, or of the ID of a principal. Backups keep it, so it must never change. The hash
+ * must be cryptographic: with a collision, a user could make a restore erase another.
+ */
+export function getErasureFingerprint(target: EntityAddress | string): string {
+  return hashUtf8(typeof target === 'string' ? `principal/${target}` : `${target.machine}/${target.key}`);
+}
 
 /** The latest erasures that a state includes, by their fingerprints. Replicated. */
 export class ErasureMemory {
@@ -35,6 +44,11 @@ export class ErasureMemory {
   /** Returns `ErasureRecord.timeMs`, or 0 if no such erasure is known. */
   getTimeMs(fingerprint: string): number {
     return this.#times.get(fingerprint) ?? 0;
+  }
+
+  /** Only reliable if `sinceMs` is after {@link forgottenUntilMs}. */
+  isErasedSince(target: EntityAddress | string, sinceMs: number): boolean {
+    return !this.isEmpty && this.getTimeMs(getErasureFingerprint(target)) >= sinceMs;
   }
 
   add({ fingerprints, timeMs }: ErasureRecord, maxFingerprints: number): void {

@@ -23,13 +23,17 @@ import {
   BEGIN_IMPORT,
   type Call,
   checkStoredValue,
-  type ErasureRecord,
+  type EntityAddress,
   findRowsSchema,
   findTableSchema,
   IMPORT_DATA,
   IMPORT_MACHINE,
   IMPORT_NAME,
   type ImportedData,
+  type ImportedFields,
+  type ImportedRows,
+  type ImportOrigin,
+  type ImportResult,
   type ImportStatus,
   type ImportTarget,
   machineId,
@@ -38,7 +42,7 @@ import {
   type SessionId,
   type StateTypes,
 } from '../../../protocol/index.js';
-import { getRunning } from '../../api/machine.js';
+import { getRunning, type StateMachine } from '../../api/machine.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
@@ -49,6 +53,7 @@ import { encodeState } from '../../state/encoder.js';
 import { copyGraph } from '../../state/object-graph.js';
 import {
   authorizeOperator,
+  findActivatedId,
   findWriteObstacle,
   rebuildDerivedFields,
   runIntervention,
@@ -60,14 +65,26 @@ const TABLE: CallTable = {
   types: {},
 };
 
-type BeginArguments = readonly [machine: string, dumpedMs: number];
-type StoreArguments = readonly [machine: string, key: string, data: Secret, overwrites: boolean];
-type Fields = ImportedData & { readonly kind: 'fields' };
-type Rows = ImportedData & { readonly kind: 'rows' };
+type StoreArguments = readonly [
+  machine: string,
+  key: string,
+  data: Secret,
+  overwrites: boolean,
+  origin?: ImportOrigin,
+];
+
+interface StoreOptions {
+  /** `undefined` for a single machine, which counts as new while the fields have their initial values. */
+  readonly exists: boolean | undefined;
+  readonly overwrites: boolean;
+}
 
 /** The erasures that the group remembers. */
 interface Erasures {
-  readonly memory: { readonly forgottenUntilMs: number; readonly records: readonly ErasureRecord[] };
+  readonly memory: {
+    readonly forgottenUntilMs: number;
+    isErasedSince(target: EntityAddress | string, sinceMs: number): boolean;
+  };
 }
 
 export class Imports implements Feature {
@@ -128,34 +145,19 @@ export class Imports implements Feature {
 
   #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
     const { codec, effects } = this.#core;
-    const [name, dumpedMs] = this.#readArguments(call) as BeginArguments;
-    const { keys, machine, state } = this.#findMachine(name);
-    const erased = keys && dumpedMs > 0 ? this.#listErased(dumpedMs) : [];
+    const name = this.#readArguments(call)[0] as string;
+    const { keys, state } = this.#findMachine(name);
     const action = `begun an import into ${name}`;
     effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
-    return codec.encode({
-      machine: machine.id,
-      hasKeys: keys !== undefined,
-      state,
-      erased,
-    } satisfies ImportTarget);
-  }
-
-  #listErased(dumpedMs: number): readonly string[] {
-    const { forgottenUntilMs, records } = this.#erasures.memory;
-    if (forgottenUntilMs < dumpedMs)
-      return records.flatMap(({ fingerprints, timeMs }) => (timeMs >= dumpedMs ? fingerprints : []));
-    const problem = `the group only remembers its erasures since ${new Date(forgottenUntilMs).toISOString()}`;
-    throw new DecoraftError(
-      'NotFound',
-      `${problem}, so this dump could bring erased data back; use a newer dump`,
-    );
+    return codec.encode({ hasKeys: keys !== undefined, state } satisfies ImportTarget);
   }
 
   #store(call: Call, position: CommandPosition): Uint8Array {
     const { codec, commands, options } = this.#core;
-    const [name, givenKey, encoded, overwrites] = this.#readArguments(call) as StoreArguments;
+    const [name, givenKey, encoded, overwrites, origin] = this.#readArguments(call) as StoreArguments;
     const { keys, machine, state } = this.#findMachine(name);
+    if (origin && this.#isErased(origin, { machine: machine.id, key: givenKey }))
+      return codec.encode('erased' satisfies ImportResult);
     const key = keys && givenKey;
     const exists = keys?.exists(key);
     const run = (self: RegisteredMachine): Uint8Array => {
@@ -164,7 +166,7 @@ export class Imports implements Feature {
       checkImportedData(state, data);
       const statuses =
         data.kind === 'rows'
-          ? this.#storeRows(self, data, overwrites)
+          ? this.#storeRows(self, data, { exists, overwrites })
           : [this.#storeFields(self, data, { exists, overwrites })];
       rebuildDerivedFields(self);
       return codec.encode(statuses);
@@ -176,11 +178,26 @@ export class Imports implements Feature {
     return result;
   }
 
-  /** `exists` is `undefined` for a single machine, which counts as new while the fields have their initial values. */
+  /** Checked for each call, because an erasure may arrive during an import. */
+  #isErased({ dumpedMs, key, machine, owner }: ImportOrigin, target: EntityAddress): boolean {
+    const { memory } = this.#erasures;
+    if (memory.forgottenUntilMs >= dumpedMs) {
+      const problem = `the group only remembers its erasures since ${new Date(memory.forgottenUntilMs).toISOString()}`;
+      throw new DecoraftError(
+        'NotFound',
+        `${problem}, so this dump could bring erased data back; use a newer dump`,
+      );
+    }
+    const source = { machine: findActivatedId(this.#core, machine), key };
+    // An erasure does not list the entities that its user had already destroyed.
+    const owners = owner === undefined ? [] : [owner];
+    return [source, target, ...owners].some((subject) => memory.isErasedSince(subject, dumpedMs));
+  }
+
   #storeFields(
     { initial, instance }: RegisteredMachine,
-    { fields, owner }: Fields,
-    { exists, overwrites }: { readonly exists: boolean | undefined; readonly overwrites: boolean },
+    { fields, owner }: ImportedFields,
+    { exists, overwrites }: StoreOptions,
   ): ImportStatus {
     const hasValuesOf = (other: unknown): boolean =>
       Object.keys(fields).every((field) =>
@@ -191,18 +208,23 @@ export class Imports implements Feature {
     const hasData = exists ?? !hasValuesOf(decodeState(initial));
     if (hasData && !overwrites) return 'kept';
     Object.assign(instance, fields);
-    if (typeof owner === 'string') getRunning(instance, 'declareOwner').declareOwner(owner);
+    declareOwner(instance, owner);
     return hasData ? 'replaced' : 'created';
   }
 
-  #storeRows({ instance }: RegisteredMachine, { field, rows }: Rows, overwrites: boolean): ImportStatus[] {
+  #storeRows(
+    { instance }: RegisteredMachine,
+    { field, owner, rows }: ImportedRows,
+    { exists, overwrites }: StoreOptions,
+  ): ImportStatus[] {
+    if (exists === false) declareOwner(instance, owner);
     const table = Reflect.get(instance, field) as Pick<Map<unknown, unknown>, 'get' | 'has' | 'set'>;
     return rows.map(([key, value]) => {
-      const exists = table.has(key);
-      if (exists && this.#areEqual(table.get(key), value)) return 'unchanged';
-      if (exists && !overwrites) return 'kept';
+      const hasRow = table.has(key);
+      if (hasRow && this.#areEqual(table.get(key), value)) return 'unchanged';
+      if (hasRow && !overwrites) return 'kept';
       table.set(key, value);
-      return exists ? 'replaced' : 'created';
+      return hasRow ? 'replaced' : 'created';
     });
   }
 
@@ -262,6 +284,10 @@ export function checkImportedData(state: StateTypes, data: ImportedData): void {
     if (!schema || findTableSchema(schema)) refuseName('field', field);
     checkStoredValue(schema, types, value, field);
   }
+}
+
+function declareOwner(instance: StateMachine, owner: unknown): void {
+  if (typeof owner === 'string') getRunning(instance, 'declareOwner').declareOwner(owner);
 }
 
 function refuseName(what: string, name: string): never {

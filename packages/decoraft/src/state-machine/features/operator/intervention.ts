@@ -1,6 +1,13 @@
 /** The steps that edits and imports share. Both write to an instance without a command of its class. */
 import { ADMIN_ROLE, type CheckAccess, forbidContext, type Principal } from '../../../base/index.js';
-import { type Call, isWorkflow, type Outcome, type SessionId } from '../../../protocol/index.js';
+import {
+  type Call,
+  isWorkflow,
+  machineId,
+  type MachineId,
+  type Outcome,
+  type SessionId,
+} from '../../../protocol/index.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CommandPosition } from '../../replica/common/position.js';
@@ -27,6 +34,12 @@ export function authorizeOperator(
   checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: table.name, method }, () =>
     decodeCall('cmd', table, call, { codec }),
   );
+}
+
+/** These calls are logged with names, so only the names that the group has activated may count. */
+export function findActivatedId({ machines }: ReplicaCore, name: string): MachineId {
+  const hash = machineId(name);
+  return machines.activations.ofName(hash)?.activated.machine ?? hash;
 }
 
 /** Returns the reason why an operator cannot write the fields of a machine. */

@@ -13,8 +13,6 @@ import {
   EDIT_VALUE,
   type EditableValue,
   isOperatorCommand,
-  machineId,
-  type MachineId,
   type OperationId,
   OPERATOR_MACHINE,
   OPERATOR_NAME,
@@ -29,6 +27,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import {
   authorizeOperator,
+  findActivatedId,
   findWriteObstacle,
   rebuildDerivedFields,
   runIntervention,
@@ -74,7 +73,8 @@ export class OperatorCalls implements Feature {
    * @throws DecoraftError `NotFound`; `InvalidArgument` if the value cannot be edited; `Moved`.
    */
   readValue(path: readonly string[]): EditableValue | undefined {
-    const hasKey = this.#core.machines.inspect(this.#findId(path[0] ?? ''))?.entities !== undefined;
+    const hasKey =
+      this.#core.machines.inspect(findActivatedId(this.#core, path[0] ?? ''))?.entities !== undefined;
     if (path.length < (hasKey ? 3 : 2)) return undefined;
     const { instances, key, machine, openSlot } = this.#findTarget(path);
     // Reading a row may run the user's migration.
@@ -106,7 +106,7 @@ export class OperatorCalls implements Feature {
     authorizeOperator(this.#core, TABLE, call, checkAccess);
     const { machines } = this.#core;
     const [name, id] = this.#readArguments(call) as CallArguments;
-    const machine = this.#findId(name);
+    const machine = findActivatedId(this.#core, name);
     const operation = machines.find(machine)?.newest.operations.get(id);
     if (!operation || !isOperatorCommand(name, operation)) return undefined;
     const isActive = machines.activations.of(machine)?.operations.get(id)?.internal === true;
@@ -131,7 +131,7 @@ export class OperatorCalls implements Feature {
   #resolveInternal(call: Call) {
     const { codec, dispatcher } = this.#core;
     const [name, operation, args] = this.#readArguments(call) as CallArguments;
-    const given = { machine: this.#findId(name), operation, args: codec.encode(args) };
+    const given = { machine: findActivatedId(this.#core, name), operation, args: codec.encode(args) };
     const bound = dispatcher.resolve('cmd', given);
     if (!isOperatorCommand(bound.machine.name, bound.operation)) {
       const message = `${bound.where} is not an internal command of your machines; call a public command directly`;
@@ -169,7 +169,7 @@ export class OperatorCalls implements Feature {
   /** Finds the existing instance that a path names. Runs none of its code. */
   #findTarget([name = '', ...rest]: readonly string[]) {
     const { machines } = this.#core;
-    const id = this.#findId(name);
+    const id = findActivatedId(this.#core, name);
     const activated = machines.activations.of(id);
     if (!activated) throw new DecoraftError('NotFound', `the group runs no machine ${name}; check the name`);
     const { active: machine } = machines.find(id)!;
@@ -190,12 +190,6 @@ export class OperatorCalls implements Feature {
     const openSlot = ({ instance }: RegisteredMachine) =>
       new ValueSlot(instance, state, rest, where, this.#core.semantics.edits);
     return { machine, instances, key, where, openSlot };
-  }
-
-  /** These calls are logged with their names, so only the names that the group has activated may count. */
-  #findId(name: string): MachineId {
-    const hash = machineId(name);
-    return this.#core.machines.activations.ofName(hash)?.activated.machine ?? hash;
   }
 
   #readArguments(call: Call): readonly unknown[] {
