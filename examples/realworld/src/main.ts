@@ -10,5 +10,6 @@ const peers = { a: '127.0.0.1:2160' };
 await startNode({ id: 'a', peers, secret, dataDir: './data/realworld', machines: createMachines() });
 const cluster = await connect([peers.a], { secret, onSessionExpired: 'renew' });
 
-serve({ fetch: createRoutes(cluster, secret).fetch, hostname: '127.0.0.1', port: 3000 });
-console.log('The API is at http://127.0.0.1:3000/api. Stop it with Ctrl+C.');
+serve({ fetch: createRoutes(cluster, secret).fetch, hostname: '127.0.0.1', port: 3000 }, () =>
+  console.log('The API is at http://127.0.0.1:3000/api. Stop it with Ctrl+C.'),
+);
