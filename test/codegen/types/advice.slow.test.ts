@@ -74,7 +74,7 @@ const ROWS: readonly (readonly [string, string, string, string])[] = [
     '`void`',
     body('@cmd put(): void { throw new Error(); }'),
   ],
-  ['type-unresolved', takes('Unchecked<Sead>'), 'check the name', takes('Seat')],
+  ['type-unresolved', takes('Unchecked<Sead>'), 'Check the name', takes('Seat')],
   ['type-function', takes('Button'), '`Omit`', takes('Omit<Button, "onClick">')],
   ['type-function', takes('Unchecked<Button>'), '`Omit`', takes('Omit<Button, "onClick">')],
   ['type-symbol', takes('symbol'), 'Use a string', takes('string')],

@@ -19,7 +19,10 @@ export interface NodePlace {
 
 export function getBundlePath(program: string): string {
   return fileURLToPath(
-    new URL(`../../../../node_modules/.cache/upgrades/${program}/node.mjs`, import.meta.url),
+    new URL(
+      `../../../../node_modules/.cache/upgrades/${program.replaceAll('../', '')}/node.mjs`,
+      import.meta.url,
+    ),
   );
 }
 
