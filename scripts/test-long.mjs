@@ -32,9 +32,7 @@ const PARTS = {
   drills: [
     // Always at its full size: in its first seconds, the callers open a thousand connections.
     'npm run drill -- overload http',
-    `npm run drill -- overload --seconds ${size(10, 60)} command query live service`,
-    // With the default timeout, the drill's clients still send queued calls when it measures the recovery.
-    `npm run drill -- overload --seconds ${size(10, 60)} --timeout-ms 1000 index`,
+    `npm run drill -- overload --seconds ${size(10, 60)} command query index live service`,
     `npm run drill -- bad-release --accounts ${size(3_000, 100_000)}`,
     `npm run drill -- checkouts ${size('--checkouts 500 --buyers 20', '--checkouts 10000')}`,
     `npm run drill -- disk --every ${size(8, 1)}`,
