@@ -174,7 +174,8 @@ it('leaves out of an import what the cluster has erased since the dump', async (
   await call(client, 'shelves', 'destroyed').run('remove');
   for (const subject of ['shelves/erased', '--principal=ada'])
     expect(await workspace.run('erase', subject, '--force')).toMatchObject({ code: 0, errors: '' });
-  expect(await decoraft('import rows')).toBe('shelves.goods: 1 unchanged, 2 erased since the dump\n');
+  for (const path of ['old/shelves_goods.jsonl', 'rows'])
+    expect(await decoraft('import', path)).toBe('shelves.goods: 1 unchanged, 2 erased since the dump\n');
   expect(await decoraft('import old')).toBe(
     'shelves: 1 unchanged, 2 erased since the dump\nshelves.goods: 1 unchanged, 2 erased since the dump\n',
   );
