@@ -54,10 +54,11 @@ const KINDS: Readonly<Record<string, (target: Target) => Promise<unknown>>> = {
   schema: ({ client }) => client.command(toCall('check', [workMs]), { timeoutMs }),
   query: (target) => query(target, CONSISTENCIES[target.at % CONSISTENCIES.length]!),
   ...Object.fromEntries(CONSISTENCIES.map((level) => [level, (target: Target) => query(target, level)])),
-  // Only the leader serves a lease. Even its pages keep this process fully busy, which limits the rate.
+  // Only the leader serves a lease. A generated client would decode each value, and overload this process first.
   index: ({ client }) =>
-    PurchaseClient.entities(client, 'purchases', { consistency: 'lease', timeoutMs }).byStatus({
-      limit: PAGE_ROWS,
+    client.query(toCall('byStatus', [{ limit: PAGE_ROWS }], 'purchases'), {
+      consistency: 'lease',
+      timeoutMs,
     }),
   live: ({ client }) => awaitFirstValue(client.live(toCall('read', [workMs, Math.random()]))),
   service: ({ client }) => client.service('work').call('compute', [workMs], { timeoutMs }),
