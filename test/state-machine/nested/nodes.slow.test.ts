@@ -1,5 +1,5 @@
 /** Nested calls and unique indexes on three nodes with sockets, tokens and the HTTP API. */
-import { startNode } from 'decoraft/server';
+import { renamed, startNode } from 'decoraft/server';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createRequest, readReply } from '../../http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
@@ -92,13 +92,13 @@ it('serves an index over HTTP, to those whom its access admits', async () => {
 });
 
 it('warns at the start of each receiver that is not registered', async () => {
-  const { purses, ...others } = createOffice();
+  const { members, purses, ...others } = createOffice();
   const logged: string[] = [];
   const node = await startNode({
     id: 'a',
     peers: await freePeers(['a']),
     dataDir: ':memory:',
-    machines: { ...others, wallets: purses },
+    machines: { ...others, wallets: purses, people: renamed(members, { was: 'members' }) },
     logger: { log: (_level, message) => logged.push(message) },
   });
   await node.close();
