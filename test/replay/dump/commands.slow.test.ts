@@ -3,6 +3,7 @@ import { Queues } from '@decoraft/collections';
 import type { StateMachine } from 'decoraft';
 import { connect, Secret } from 'decoraft/client';
 import { machineId } from 'decoraft/internal/protocol';
+import { decodeValue } from 'decoraft/internal/rpc';
 import { createSecret, createToken, entities, startNode } from 'decoraft/server';
 import * as fc from 'fast-check';
 import { execFile, spawnSync } from 'node:child_process';
@@ -179,6 +180,7 @@ it('leaves out of an import what the cluster has erased since the dump', async (
   expect(await decoraft('import old')).toBe(
     'shelves: 1 unchanged, 2 erased since the dump\nshelves.goods: 1 unchanged, 2 erased since the dump\n',
   );
+  expect(await decoraft('import rows --dry-run')).toContain('1 unchanged, 2 erased since the dump');
   expect(await decoraft('import shelves.csv')).toBe('shelves: 2 created, 1 unchanged\n');
 
   const move = () => decoraft('import old/shelves.jsonl --into racks');
@@ -190,8 +192,8 @@ it('leaves out of an import what the cluster has erased since the dump', async (
   expect(await decoraft('sql --csv', 'select _key, _owner from bins')).toBe('_key,_owner\nkept,bob\n');
 });
 
-it('leaves out the rest of a user who is erased during an import', async () => {
-  const { client } = await start();
+it('logs nothing more of a user who is erased during an import', async () => {
+  const { client, node } = await start();
   const origin = { machine: 'jugs', owner: 'ada', dumpedMs: Date.now() - 60_000 };
   const data = { kind: 'fields', fields: { cents: 1 }, owner: 'ada' } as const;
   const store = (key: string) =>
@@ -199,8 +201,31 @@ it('leaves out the rest of a user who is erased during an import', async () => {
   await beginImport(client, 'jugs');
   expect(await store('early')).toEqual(['created']);
   await workspace.run('erase', '--principal=ada', '--force');
+  const run = vi.spyOn(node.raft.replica.commands, 'run');
   expect(await store('late')).toBe('erased');
+  expect(run.mock.calls.map(([logged]) => decodeValue(logged.args))).toEqual([['jugs']]);
   expect(await decoraft('sql --csv', 'select count(*) as n from jugs')).toBe('n\n0\n');
+});
+
+it('imports nothing until a new leader has applied the erasures in its log', async () => {
+  const { client, node } = await start();
+  await beginImport(client, 'jugs');
+  const { containment, replica } = node.raft.groupStatus.node!;
+  const hasApplied = vi.spyOn(containment, 'hasAppliedInherited', 'get').mockReturnValue(false);
+  const run = vi.spyOn(replica.commands, 'run');
+  const storing = importData(client, { machine: 'jugs', key: 'j' }, { kind: 'fields', fields: { cents: 1 } });
+  await expect.poll(() => hasApplied.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(2);
+  expect(run).not.toHaveBeenCalled();
+  hasApplied.mockRestore();
+  expect(await storing).toEqual(['created']);
+});
+
+it('refuses a dump that is older than the erasures that the group remembers', async () => {
+  const { client, node } = await start();
+  await call(client, 'depot').run('add', 'n', 'north');
+  await decoraft('dump depot --to old');
+  node.raft.replica.erasures.memory.add({ fingerprints: ['forgotten', 'kept'], timeMs: Date.now() }, 1);
+  expect(await decoraft('import old')).toMatch(/^1: .*only remembers its erasures.*use a newer dump/s);
 });
 
 it('shows runs and timers, refuses to round an integer, and logs its operator', async () => {

@@ -34,6 +34,12 @@ export const IMPORT_DATA = /* @__PURE__ */ declare('store', {
   origin: { kind: 'union', options: [ORIGIN, { kind: 'void' }] },
 });
 
+/**
+ * The leader logs this in place of an {@link IMPORT_DATA} with erased data, because even its key may be personal.
+ * Returns `erased`. A refusal would make the client send all its later calls again.
+ */
+export const SKIP_ERASED = /* @__PURE__ */ declare('skipErased', { machine: { kind: 'string' } });
+
 export interface ImportTarget {
   readonly hasKeys: boolean;
   readonly state: StateTypes;

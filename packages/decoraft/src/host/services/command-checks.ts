@@ -108,6 +108,7 @@ export function listCommandChecks(parts: Parts): CommandChecks {
       checkSession,
       checkTicket(parts),
       checkBatchBytes,
+      checkImport,
       sampleSpace(parts),
     ],
     calls: [checkAccessAndArguments(parts), checkQuarantine(parts), checkSpace(parts)],
@@ -160,6 +161,13 @@ function checkBatchBytes({ context, proposal }: CommandRequest): void {
   if (calls.length <= 1 || bytes <= MAX_BATCH_ARGUMENT_BYTES) return;
   const message = `a batch has ${bytes} bytes of arguments, but ${MAX_BATCH_ARGUMENT_BYTES} are allowed; split it`;
   throw new DecoraftError('InvalidArgument', message);
+}
+
+/** Only a leader that has applied the earlier erasures can keep their data out of the log. */
+function checkImport({ node, proposal }: CommandRequest): void {
+  if (node.containment.hasAppliedInherited) return;
+  if (getCalls(proposal).some(({ machine }) => machine === IMPORT_MACHINE))
+    throw createRefusal('Unavailable', 'the new leader is still applying its log; retry the import later');
 }
 
 function sampleSpace({ space }: Parts): RequestCheck {

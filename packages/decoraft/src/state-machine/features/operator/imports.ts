@@ -40,6 +40,7 @@ import {
   type Outcome,
   parseStateTypes,
   type SessionId,
+  SKIP_ERASED,
   type StateTypes,
 } from '../../../protocol/index.js';
 import { getRunning, type StateMachine } from '../../api/machine.js';
@@ -61,7 +62,7 @@ import {
 
 const TABLE: CallTable = {
   name: IMPORT_NAME,
-  operations: new Map([BEGIN_IMPORT, IMPORT_DATA].map((operation) => [operation.id, operation])),
+  operations: new Map([BEGIN_IMPORT, IMPORT_DATA, SKIP_ERASED].map((operation) => [operation.id, operation])),
   types: {},
 };
 
@@ -91,10 +92,7 @@ export class Imports implements Feature {
   readonly calls: SystemCalls = {
     machine: IMPORT_MACHINE,
     run: (call, session, principal) => this.#run(call, session, principal),
-    check: (call, context) => {
-      this.#check(call, context);
-      return call;
-    },
+    check: (call, context) => this.#check(call, context),
     findFirstUse: (call, checkAccess) => this.#findFirstUse(call, checkAccess),
   };
   readonly #core: ReplicaCore;
@@ -110,37 +108,43 @@ export class Imports implements Feature {
     return machine === IMPORT_MACHINE ? TABLE : undefined;
   }
 
-  #check(call: Call, { checkAccess, isApplied, kind }: CheckContext): void {
+  #check<Checked extends Call>(call: Checked, { checkAccess, isApplied, kind }: CheckContext): Checked {
     getOperation(kind, TABLE, call);
-    const name = this.#authorize(call, checkAccess);
+    const [name, key, , , origin] = this.#authorize(call, checkAccess);
     if (!this.#core.semantics.commands.takesImports)
       throw createRefusal(
         'SchemaMismatch',
         'an import needs version 7 of the semantics; finish the upgrade of all nodes',
       );
-    // A repeated command must receive its first reply, whatever the group has activated since.
-    if (!isApplied) this.#findMachine(name);
+    // A repeated command must receive its first reply, whatever the group has activated or forgotten since.
+    if (!isApplied) {
+      this.#findMachine(name);
+      this.#checkAge(origin);
+    }
+    if (!origin || !this.#isErased(origin, name, key!)) return call;
+    return { ...call, operation: SKIP_ERASED.id, args: this.#core.codec.encode([name]) };
   }
 
-  /** Returns the name of the machine. */
-  #authorize(call: Call, checkAccess: CheckAccess | undefined): string {
+  /** Returns the arguments. */
+  #authorize(call: Call, checkAccess: CheckAccess | undefined): StoreArguments | readonly [machine: string] {
     authorizeOperator(this.#core, TABLE, call, checkAccess);
-    return this.#readArguments(call)[0] as string;
+    return this.#readArguments(call) as StoreArguments | [string];
   }
 
   /** An import is often the first use of a new machine. */
   #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
     const { machines } = this.#core;
-    const name = this.#authorize(call, checkAccess);
+    const [name] = this.#authorize(call, checkAccess);
     const machine = machines.translateId(machineId(name));
     const isNew = machines.find(machine) && !machines.activations.ofName(machineId(name));
     return isNew ? { machine, name: `the import into ${name}` } : undefined;
   }
 
   #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    return runIntervention(this.#core, call, { session, principal }, (position) =>
-      call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position),
-    );
+    return runIntervention(this.#core, call, { session, principal }, (position) => {
+      if (call.operation === SKIP_ERASED.id) return this.#core.codec.encode('erased' satisfies ImportResult);
+      return call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position);
+    });
   }
 
   #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
@@ -156,7 +160,9 @@ export class Imports implements Feature {
     const { codec, commands, options } = this.#core;
     const [name, givenKey, encoded, overwrites, origin] = this.#readArguments(call) as StoreArguments;
     const { keys, machine, state } = this.#findMachine(name);
-    if (origin && this.#isErased(origin, { machine: machine.id, key: givenKey }))
+    // An erasure may have been on its way when the leader checked this call.
+    this.#checkAge(origin);
+    if (origin && this.#isErased(origin, name, givenKey))
       return codec.encode('erased' satisfies ImportResult);
     const key = keys && givenKey;
     const exists = keys?.exists(key);
@@ -178,17 +184,20 @@ export class Imports implements Feature {
     return result;
   }
 
-  /** Checked for each call, because an erasure may arrive during an import. */
-  #isErased({ dumpedMs, key, machine, owner }: ImportOrigin, target: EntityAddress): boolean {
+  #checkAge(origin: ImportOrigin | undefined): void {
+    const { forgottenUntilMs } = this.#erasures.memory;
+    if (!origin || origin.dumpedMs > forgottenUntilMs) return;
+    const problem = `the group only remembers its erasures since ${new Date(forgottenUntilMs).toISOString()}`;
+    throw new DecoraftError(
+      'NotFound',
+      `${problem}, so this dump could bring erased data back; use a newer dump`,
+    );
+  }
+
+  #isErased({ dumpedMs, key, machine, owner }: ImportOrigin, targetName: string, targetKey: string): boolean {
     const { memory } = this.#erasures;
-    if (memory.forgottenUntilMs >= dumpedMs) {
-      const problem = `the group only remembers its erasures since ${new Date(memory.forgottenUntilMs).toISOString()}`;
-      throw new DecoraftError(
-        'NotFound',
-        `${problem}, so this dump could bring erased data back; use a newer dump`,
-      );
-    }
     const source = { machine: findActivatedId(this.#core, machine), key };
+    const target = { machine: findActivatedId(this.#core, targetName), key: targetKey };
     // An erasure does not list the entities that its user had already destroyed.
     const owners = owner === undefined ? [] : [owner];
     return [source, target, ...owners].some((subject) => memory.isErasedSince(subject, dumpedMs));
