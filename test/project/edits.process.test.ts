@@ -126,10 +126,10 @@ class Deployment {
       this.nodes.map(async (node) => {
         const { length } = node.output;
         node.signal('SIGUSR2');
-        const line = await until(
-          'the node has printed its replicas',
-          () => /replicas (\[.*\])\n/.exec(node.output.slice(length))?.[1],
-        );
+        const line = await until('the node has printed its replicas', () => {
+          node.assertRunning();
+          return /replicas (\[.*\])\n/.exec(node.output.slice(length))?.[1];
+        });
         return JSON.parse(line) as {
           appliedIndex: number;
           releases: Record<string, number>;

@@ -121,7 +121,7 @@ export const EDITS: readonly Edit[] = [
     ['= text', '= text.repeat(times)'],
   ),
   released('a removed command', 30, ['@cmd advertise', 'advertise']),
-  released('the delay of a timer', 30, ['1000', '500']),
+  released('the delay of a timer', 30, ['5000', '2500']),
   released('a new hook', 30, add("override sessionEnded(): void { this.motto += '!'; }")),
   released(
     'a derived field',

@@ -36,7 +36,7 @@ export class Shop extends Till {
   }
 
   @cmd remind(who: string): void {
-    if (this.orders.length < 4) this.schedule(1000, 'remind', who);
+    if (this.orders.length < 4) this.schedule(5000, 'remind', who);
     else this.isHeld = false;
   }
 
