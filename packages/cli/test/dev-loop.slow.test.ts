@@ -109,6 +109,23 @@ test(
   },
 );
 
+test.for([
+  ['a constructor', withMember(SECOND, 'constructor() { super(); while (this.count === 0); }')],
+  ['a module', `${SECOND} while (true);`],
+] as const)('the previous code survives an endless loop in %s', { tags: 'long' }, async ([, endless]) => {
+  const { call, project, read, save } = await start('machines: { counter: new Counter() }');
+  const dateMethods = Object.getOwnPropertyDescriptors(Date.prototype);
+  await call('counter/add');
+  save(endless);
+  await expect.poll(() => project.errors.join()).toMatch(/keeps running.*endless loop/);
+  expect(Object.getOwnPropertyDescriptors(Date.prototype)).toEqual(dateMethods);
+  await expect.poll(() => read('counter/read')).toBe('first 1');
+  save(SECOND);
+  await expect.poll(() => read('counter/read')).toBe('second 1');
+  expect(await call('counter/add')).toBe(11);
+  expect(project.startCount).toBe(1);
+});
+
 test('a node in production takes no drafts', () => {
   vi.stubEnv('NODE_ENV', 'production');
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -12,4 +12,4 @@
  * Read `process-sandbox.ts` first. `watchdog.ts` is the main thread's side of `watchdog-thread.ts`, `record-files.ts`
  * has the files, and `timeout-budget.ts` selects the calls for the second way.
  */
-export { openProcessSandbox } from './process-sandbox.js';
+export { isDebuggerOpen, openProcessSandbox } from './process-sandbox.js';

@@ -123,7 +123,6 @@ class Runner implements Interrupter {
   }
 
   enter<Result>(code: () => Result, mayTerminate: boolean): Result {
-    // A timeout would end a call that is paused at a breakpoint.
     const isTimeoutDue = mayTerminate && this.#timeoutsLeft > 0 && !isDebuggerOpen();
     // Node.js aborts the process if a timeout finds no descriptors. The watchdog still limits the call.
     const hasTimeout = isTimeoutDue && canOpen(TIMEOUT_DESCRIPTORS);
@@ -166,7 +165,8 @@ class Runner implements Interrupter {
   }
 }
 
-function isDebuggerOpen(): boolean {
+/** If true, a timeout of `node:vm` would end code that is only paused at a breakpoint. */
+export function isDebuggerOpen(): boolean {
   return process.features.inspector && process.getBuiltinModule('node:inspector').url() !== undefined;
 }
 
