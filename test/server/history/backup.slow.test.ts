@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { sleep } from 'decoraft/internal/base';
 import { durableStorage } from 'decoraft/internal/storage';
 import { restoreBackup } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
@@ -13,9 +14,10 @@ import { startWorld } from './world.js';
 
 const SECRET = '12 Secret Street';
 
-async function start() {
+async function start(options: { readonly snapshotIntervalMs?: number } = {}) {
   const bucket = new Bucket();
-  const world = await startWorld({}, { backup: () => ({ to: bucket, retentionMs: 2_000, intervalMs: 200 }) });
+  const backup = { to: bucket, retentionMs: 2_000, intervalMs: 200, ...options };
+  const world = await startWorld({}, { backup: () => backup });
   const { cluster, pass, write } = world;
   const search = (text: string) =>
     [...bucket.objects].flatMap(([key, data]) => (Buffer.from(data).includes(text) ? key : []));
@@ -37,6 +39,23 @@ it('the backup of an idle group shrinks to one snapshot by the announced date, a
   expect(search('stays')).toEqual(keys);
   await pass(5_000);
   expect(bucket.keys(/./)).toEqual(keys);
+});
+
+it('objects expire by the announced date although a snapshot is always due', async () => {
+  const { bucket, cluster, pass, search, write } = await start({ snapshotIntervalMs: 1_000 });
+  const { clock } = cluster;
+  const put = bucket.put.bind(bucket);
+  bucket.put = async (key, ...rest) => {
+    await sleep(clock, key.endsWith('.snapshot') ? 1_100 : 300);
+    await put(key, ...rest);
+  };
+  await write('stays');
+  const dueMs = clock.now() + cluster.node('a').groupStatus.backup!.maxAgeMs;
+  while (clock.now() < dueMs) {
+    await write('stays');
+    await pass(100);
+  }
+  expect(search(SECRET)).toEqual([]);
 });
 
 it('a store that refuses deletions shows as overdue', async () => {

@@ -171,7 +171,9 @@ export class Uploader {
 
   async #round(): Promise<void> {
     const { clock, limits, onComplete, source } = this.#options;
-    const isReviewDue = clock.monotonicMs() >= this.#reviewAtMs && !this.#snapshotting;
+    // A whole round separates two snapshots. Otherwise slow ones would prevent all reviews and deletions.
+    const isBetweenSnapshots = !this.#snapshotting;
+    const isReviewDue = isBetweenSnapshots && clock.monotonicMs() >= this.#reviewAtMs;
     if (!this.#chain || this.#hasGap(this.#chain.index) || isReviewDue) await this.#review();
     const chain = this.#chain!;
     const startedMs = clock.monotonicMs();
@@ -182,8 +184,8 @@ export class Uploader {
       if (this.#isRestorable) onComplete(startedMs);
     } finally {
       // The next snapshot replaces an object that the store refuses to return.
-      if (this.#isSnapshotDue(chain))
-        this.#snapshotting ??= this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
+      if (isBetweenSnapshots && this.#isSnapshotDue(chain))
+        this.#snapshotting = this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
     }
   }
 
