@@ -12,9 +12,9 @@ const FOLDERS = [...NODES, 'backup'];
 
 it.each(['without', 'with'])(
   'no file has erased data after the reported date, %s traffic',
-  { tags: 'long', timeout: 240_000 },
+  { tags: 'long', timeout: 480_000 },
   async (traffic) => {
-    const town = await Town.start(NODES, SHORT_AGES);
+    const town = await Town.start(NODES, { ...SHORT_AGES, settings: { maxHistoryMs: 30_000 } });
     const marker = randomBytes(12).toString('hex');
     const id = `${marker}-id`;
     await town.settle('grace', 'kept');

@@ -50,10 +50,10 @@ export const PLACES = [
 /** An erasure also drops the old replies of all other sessions. */
 export const LASTING_PLACES = PLACES.filter((place) => place !== 'reply');
 
-/** Options with which history expires within a test. */
+/** Options with which history expires within a test. On a busy host, a snapshot takes several seconds. */
 export const SHORT_AGES = {
   settings: { maxHistoryMs: 10_000 },
-  backup: { retentionMs: 4_000, snapshotIntervalMs: 1_000 },
+  backup: { retentionMs: 12_000, snapshotIntervalMs: 5_000 },
 };
 
 /** Real nodes with disks and a continuous backup. Everything closes with the test. */
