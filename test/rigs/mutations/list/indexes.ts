@@ -42,7 +42,7 @@ export const INDEXES: readonly Mutation[] = [
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/features/entities/entity-change.ts',
     find: 'this.#charge?.verify(',
-    replace: 'entity.header.entries = this.#entries; this.#charge?.verify(',
+    replace: 'this.#entity.header.entries = this.#entries; this.#charge?.verify(',
   },
   {
     name: 'indexes: an entity that a new index cannot cover refuses all commands',
