@@ -25,7 +25,6 @@ export const DRILLS = {
   publish: ['a release of Decoraft to a local registry', `${NODE_TEST} test/rigs/publish/main.mjs`],
   site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
   transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],
-  upgrade: ['the shop of rc.2 rolls to this build under load', `${TSX} test/rigs/drills/upgrade.ts`],
 };
 
 export const BENCHMARKS = {

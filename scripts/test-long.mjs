@@ -39,7 +39,6 @@ const PARTS = {
     `npm run drill -- grow --entities ${size('2000 --rate 20', 200_000)}`,
     'npm run drill -- hosts',
     `npm run drill -- transfers --transfers ${size(20_000, 1_000_000)}`,
-    'npm run drill -- upgrade',
   ],
   stacks: [`npm run stacks${size(` -- ${QUICK_STACKS}`, '')}`],
   parity: ['npm run parity'],

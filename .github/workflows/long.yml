@@ -19,9 +19,6 @@ jobs:
         part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, publish]
     steps:
       - uses: actions/checkout@v5
-        with:
-          # The drill of the upgrade builds an earlier commit.
-          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24

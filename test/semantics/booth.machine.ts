@@ -2,7 +2,7 @@ import { type AccessRule, cmd, index, qry, ref, StateMachine, table } from 'deco
 
 const getFair = (key: string): string => key.split('/')[0]!;
 
-/** Uses the additions of version 7. Its recording depends on this code. The key is a fair, a slash, and an ID. */
+/** Uses partitions and transactions. Recordings depend on this code. The key is a fair, a slash, and an ID. */
 export class Booth extends StateMachine {
   static readonly partitioned = true;
   static override readonly access: AccessRule<Booth> = (caller, key) =>

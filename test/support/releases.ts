@@ -8,15 +8,8 @@ import {
   isWorkflow,
   type MachineDefinition,
   type Migration,
-  SEMANTICS_MACHINE,
 } from 'decoraft/internal/protocol';
-import {
-  defineOperations,
-  getDefinition,
-  type Release,
-  type Replica,
-  SEMANTICS_VERSIONS,
-} from 'decoraft/internal/state-machine';
+import { defineOperations, getDefinition, type Release, type Replica } from 'decoraft/internal/state-machine';
 
 type Class = ReturnType<Release['load']>;
 
@@ -47,8 +40,7 @@ export function defineMigration(
 export function listVersions({ machines }: Replica): readonly MachineDefinition[] {
   return [...machines.runnable()]
     .flatMap((newest) => {
-      const version = newest.id === SEMANTICS_MACHINE ? SEMANTICS_VERSIONS[0]!.version : 1;
-      const steps = newest.table.code ? machines.find(newest.id)!.getMigrations({ version }, newest) : [];
+      const steps = newest.table.code ? machines.find(newest.id)!.getMigrations({ version: 1 }, newest) : [];
       return [...steps.map(({ before }) => before), newest];
     })
     .map(({ id, name, table, version }) => ({

@@ -5,7 +5,7 @@ import type { Booth } from '../booth.machine.js';
 import { TABLE } from './booth.table.js';
 
 /**
- * Uses the additions of version 7. Its recording depends on this code. The key is a fair, a slash, and an ID.
+ * Uses partitions and transactions. Recordings depend on this code. The key is a fair, a slash, and an ID.
  * @see {@link Booth}
  */
 export class BoothClient extends MachineClient {

@@ -1,5 +1,4 @@
 import { expect, it, vi } from 'vitest';
-import { getSemantics } from '../../../packages/decoraft/src/state-machine/semantics/versions.js';
 import { MOVES } from '../split/support.js';
 import { until } from '../../support/node-process.js';
 import { BillClient } from './generated/bill.client.js';
@@ -131,17 +130,6 @@ it('messages and dead letters to others outlive an erasure, and so does the clea
   expect(await call(backend, 'claims', 'mail').read('read')).toBe('');
   expect(await openBill(town, 'pending').status()).toBeUndefined();
   expect(town.nodes[0]!.raft.replica.messages.status.failed).toBe(1);
-});
-
-it('a group with the semantics of rc.2 refuses a search, an export and an erasure', async () => {
-  const town = await Town.start(['a'], FAST);
-  const { admin, backend, nodes } = town;
-  await call(backend, 'patrons', 'ada').run('pay', 'ada', 1);
-  const spy = vi.spyOn(nodes[0]!.raft.replica, 'semantics', 'get').mockReturnValue(getSemantics(6));
-  for (const request of [() => admin.findData(ADA), () => exportAda(town), () => admin.erase(ADA)])
-    await expect(request()).rejects.toThrow(/SchemaMismatch.*finish the upgrade/);
-  spy.mockRestore();
-  expect(listKeys((await admin.findData(ADA)).entities)).toEqual(['patrons/ada']);
 });
 
 const CLEANUPS = [

@@ -5,7 +5,6 @@ import {
   encodeTimestampedProposal,
   machineId,
   type Proposal,
-  SEMANTICS_MACHINE,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
@@ -13,7 +12,6 @@ import { defineOperations, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
-import { listVersions } from '../../support/releases.js';
 
 const DEPOTS = machineId('depots');
 const BACKEND = { id: 'backend', roles: ['decoraft:admin'] };
@@ -92,17 +90,6 @@ describe('work that fits later', () => {
     const tell = (from: string) => log.run(BACKEND, from, 'tell', 'hub', 'store', 1);
     for (const from of ['room', 'room', 'other']) tell(from);
     expect(() => tell('room')).toThrow('3 messages already wait');
-  });
-
-  it('is no longer overtaken after an upgrade from 1.0.0-rc.2', () => {
-    const log = new OldDepotLog();
-    blockRoom(log);
-    log.run(ADA, 'room', 'tell', 'hub', 'store', 1);
-    log.activateSemantics(7);
-    log.run(ADA, 'room', 'tell', 'hub', 'store', 3);
-    log.settle(EVE);
-    log.run(BACKEND, 'a', 'remove');
-    expect([log.read('hub'), log.status]).toEqual([[1, 2, 3], NONE]);
   });
 
   it('runs in both parts after a split has divided the holdings of its user', () => {
@@ -304,18 +291,5 @@ class DepotLog extends GroupLog {
 
   read(key: string): unknown {
     return decodeValue(this.replica.queries.run(createCall('read', [key], DEPOTS)));
-  }
-}
-
-class OldDepotLog extends DepotLog {
-  override activate(): void {
-    this.activateSemantics(6);
-  }
-
-  activateSemantics(version: number): void {
-    const machines = listVersions(this.replica).filter(
-      (own) => own.machine !== SEMANTICS_MACHINE || own.version === version,
-    );
-    this.append({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 }

@@ -4,8 +4,6 @@ import { machineId, operationId, toEditCall, toInternalCall } from 'decoraft/int
 import { entities } from 'decoraft/server';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { ValueSlot } from '../../../packages/decoraft/src/state-machine/features/operator/value-slot.js';
-import { VERSION_6 } from '../../../packages/decoraft/src/state-machine/semantics/version-6.js';
 import { MOVES, SplitCluster, STAYS } from '../split/support.js';
 import { ChatClient } from '../tables/generated/chat.client.js';
 import { Chat } from '../tables/generated/operations.js';
@@ -158,13 +156,6 @@ describe('a row of a table', () => {
     await expect(edit(`users/${STAYS}/${path}`, seen, value)).rejects.toThrow(message);
     expect(read(`users/${STAYS}/invoices/1`)?.json).toBe(
       '{"number":"R-1","cents":3,"lines":[{"text":"tea"}]}',
-    );
-  });
-
-  it('is refused by version 6 of the semantics, with the error of rc.2', () => {
-    const { state } = cluster.getReplica('chat').machines.activations.of(machineId('users'))!;
-    expect(() => new ValueSlot(new Customer(), state!, ['invoices', '1'], 'row', VERSION_6.edits)).toThrow(
-      'InvalidArgument: row: a table cannot be edited; call a command',
     );
   });
 });

@@ -33,7 +33,7 @@ export interface EraseProposal extends ErasureTargets, ErasureRecord {
   readonly kind: 'erase';
   /** Whether the parents of erased runs stay, so that their steps must fail. */
   readonly keepsParents: boolean;
-  /** Set if an earlier entry has called `beforeErasure()` for these keys. Only from version 7 of the semantics on. */
+  /** Set if an earlier entry has called `beforeErasure()` for these keys. */
   readonly skipsCleanup?: boolean;
   /** After this time, sessions forget the replies that they hold now. */
   readonly replyGraceMs: number;

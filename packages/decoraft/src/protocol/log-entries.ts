@@ -707,7 +707,6 @@ export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
 }
 
 const HAS_QUOTAS = 1;
-/** Never set before version 7 of the semantics. */
 const HAS_ATTRIBUTION = 2;
 
 export function writePrincipal(writer: ByteWriter, principal: LoggedPrincipal): ByteWriter {

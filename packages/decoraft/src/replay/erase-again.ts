@@ -15,7 +15,7 @@ import {
   type Matcher,
   scanEntities,
 } from '../state-machine/features/erasure/index.js';
-import { getNewestSemantics, type Replica } from '../state-machine/index.js';
+import type { Replica } from '../state-machine/index.js';
 import { getEnd } from './history.js';
 import { createLocalSupervisor } from './read-ahead.js';
 import type { Source } from './sources.js';
@@ -102,7 +102,6 @@ export class ErasureRepeater {
   }
 }
 
-/** No log has this erasure, so it follows the newest rules, also in the state of an older release. */
 function erase(group: string, replica: Replica, targets: ErasureTargets): CleanupFailures {
   const { appliedIndex: index, calls, commands, erasures, time } = replica;
   calls.supervisor = createLocalSupervisor(group);
@@ -111,10 +110,14 @@ function erase(group: string, replica: Replica, targets: ErasureTargets): Cleanu
     time,
     crypto.getRandomValues(new Uint8Array(SEED_BYTES)),
   );
-  const work = erasures.apply(
-    { kind: 'erase', ...targets, timeMs: 0, fingerprints: [], keepsParents: true, replyGraceMs: 0 },
-    getNewestSemantics(),
-  );
+  const work = erasures.apply({
+    kind: 'erase',
+    ...targets,
+    timeMs: 0,
+    fingerprints: [],
+    keepsParents: true,
+    replyGraceMs: 0,
+  });
   let step = work.next();
   while (!step.done) step = work.next();
   return step.value;

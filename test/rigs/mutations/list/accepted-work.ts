@@ -82,7 +82,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'room: a full quota stops the messages of other senders',
     test: 'test/state-machine/messages/room.test.ts',
     file: `${MACHINE}/replica/messages/messages.ts`,
-    find: 'const own = mustMove',
+    find: 'const own = isOwnNeed',
     replace: 'const own = false',
   },
   {

@@ -60,23 +60,25 @@ export const ERASURES: readonly Mutation[] = [
     name: 'attribution: a message loses its owner between parts',
     test: OWNERS,
     file: `${SOURCES}/state-machine/features/split/messages.ts`,
-    find: 'withAttribution(message.principal, attribution)',
-    replace: 'message.principal',
+    find: '{ ...message, args:',
+    replace:
+      '{ ...message, principal: message.principal && { ...message.principal, owner: undefined }, args:',
   },
   {
     name: 'erasure: the messages to other users are deleted',
     focus: 'owners',
     test: OWNERS,
-    file: `${SOURCES}/state-machine/semantics/version-7.ts`,
-    find: 'deletesCausedLetters: false',
-    replace: 'deletesCausedLetters: true',
+    file: `${SOURCES}/state-machine/features/erasure/feature.ts`,
+    find: 'messages.remove(isErased)',
+    replace:
+      'messages.remove((letter) => isErased(letter) || createLetterFilters(this.#replica, matcher).isCaused(letter))',
   },
   {
     name: 'erasure: a response to a cleanup causes another cleanup',
     test: OWNERS,
     file: `${SOURCES}/state-machine/features/erasure/feature.ts`,
-    find: ' && !erasure.skipsCleanup',
-    replace: '',
+    find: 'erasure.skipsCleanup',
+    replace: 'false',
   },
   {
     name: 'erasure: a message of a shared entity leaves its receiver private',

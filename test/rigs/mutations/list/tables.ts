@@ -120,8 +120,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: after a copy, a parent reports an unfinished sweep as done',
     file: `${FEATURES}/split/split.ts`,
-    find: ' && !this.tables.isSweeping',
-    replace: '',
+    find: 'isSwept = !this.tables.isSweeping',
+    replace: 'isSwept = true',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {

@@ -114,7 +114,7 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'a loop may swallow a step',
     file: 'packages/decoraft/src/state-machine/features/workflows/step-ledger.ts',
-    find: 'if (this.#refusesLostSteps) this.#lost.add(request);',
+    find: 'this.#lost.add(request);',
     replace: '',
     test: 'test/state-machine/workflows/helpers.slow.test.ts',
     title: 'pauses a run that iterates',

@@ -226,7 +226,7 @@ export interface AddressedMessage {
   readonly clocks?: ClockReading;
   /** See `Containment.announcement`. Only sent together with {@link clocks}. */
   readonly settled?: number;
-  /** The leader's digest at {@link settled}. Only sent when the semantics have digests, so all members can read it. */
+  /** The leader's digest at {@link settled}. */
   readonly firstRun?: FirstRun | undefined;
   readonly health?: HealthReport;
   readonly message: Message;

@@ -129,9 +129,6 @@ function checkLinked({ replica }: RaftNode, repairs: readonly RepairProposal[]):
   const keyCount = new Set(repairs.map(({ key, machine }) => `${machine}/${key}`)).size;
   if (keyCount === 0 || keyCount > MAX_LINKED_REPAIRS || keyCount < repairs.length)
     return refuse(`a linked repair needs 1 to ${MAX_LINKED_REPAIRS} different keys; make a new plan`);
-  // A member of 1.0.0-rc.2 could not read the entry.
-  if (!replica.semantics.commands.hasDigests)
-    return refuse('linked repairs wait for the upgrade of all nodes');
   if (new Set(repairs.map((repair) => replica.split.findRoute(repair))).size > 1)
     return refuse('a split has separated the linked keys; correct them with commands');
   return undefined;

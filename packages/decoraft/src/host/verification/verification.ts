@@ -78,8 +78,7 @@ export class Verification {
   get firstRun(): FirstRun | undefined {
     const { containment, node } = this.#options;
     const { replica } = node;
-    if (!containment.runsFirst || this.#check.isPending || !replica.semantics.commands.hasDigests)
-      return undefined;
+    if (!containment.runsFirst || this.#check.isPending) return undefined;
     return { digest: replica.digest.value, engine: OWN_ENGINE };
   }
 

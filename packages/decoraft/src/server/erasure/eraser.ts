@@ -18,7 +18,7 @@ import {
   type Finding,
   getErasureFingerprint,
 } from '../../state-machine/features/erasure/index.js';
-import { assertTracksOwners, checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
+import { checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
 import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 
 const MAX_ROUNDS = 5;
@@ -137,7 +137,6 @@ export class Eraser {
   async *#walk(part: string): AsyncGenerator<string> {
     yield part;
     const description = await this.#call(part, 'describe');
-    assertTracksOwners(part, description);
     for (const child of description.children) yield* this.#walk(child);
   }
 

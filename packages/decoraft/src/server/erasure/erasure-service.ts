@@ -87,7 +87,6 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
       const { copy, lastNumber, links, purge } = split.state;
       const singles = listMachines().filter(({ machine }) => !entities.stores.has(machine));
       return {
-        hasAttribution: tracksOwners(node),
         singleMachines: singles.map(({ name }) => name),
         namedSubscriptions: replica.named.all.map(({ name }) => name),
         otherHistories: options.backup?.otherHistories ?? [],
@@ -132,7 +131,6 @@ async function erase(
   request: EraseRequest,
 ) {
   checkTargets(request);
-  assertTracksOwners(host.group, { hasAttribution: tracksOwners(node) });
   const { entities, principals, timeMs = Math.ceil(node.logClock.now()) } = request;
   const record = { timeMs, fingerprints: [...principals, ...entities].map(getErasureFingerprint) };
   const replyGraceMs = Math.min(maxHistoryMs, MAX_REPLY_GRACE_MS);
@@ -157,22 +155,6 @@ async function erase(
     nodeAgeMs: replyGraceMs + maxHistoryMs,
     backupAgeMs: backup && replyGraceMs + backup.maxAgeMs,
   };
-}
-
-/** A new group has the oldest semantics until its first entry, but no data. */
-function tracksOwners({ replica }: RaftNode): boolean {
-  return (
-    replica.semantics.commands.hasAttribution || replica.machines.activations.semanticsVersion === undefined
-  );
-}
-
-export function assertTracksOwners(
-  group: string,
-  { hasAttribution }: { readonly hasAttribution: boolean },
-): void {
-  if (hasAttribution) return;
-  const problem = `group ${group} still has the rules of 1.0.0-rc.2, which would take the data of other users`;
-  throw new DecoraftError('SchemaMismatch', `${problem}; finish the upgrade of all nodes, and try again`);
 }
 
 function checkTargets({ entities, principals, shared }: ErasureTargets): void {

@@ -523,7 +523,7 @@ export abstract class StateMachine {
    *
    * @param user The ID in the token of the user; `undefined` declares the data as shared.
    * @throws DecoraftError `InvalidArgument` outside of a command or run, for an invalid ID, in a single machine, and
-   *   with `access = 'owner'`; `Unavailable` until the group has finished its upgrade from 1.0.0-rc.2.
+   *   with `access = 'owner'`.
    */
   protected declareOwner(user: string | undefined): void {
     const running = this.#getRunning('declareOwner');

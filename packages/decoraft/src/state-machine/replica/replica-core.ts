@@ -122,7 +122,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly options: Options;
   readonly features = new Features();
   readonly #reloader: Reloader = new Reloader(this);
-  readonly digest: CallDigest = new CallDigest(this);
+  readonly digest = new CallDigest();
   readonly calls: UserCalls = new UserCalls(this.#reloader, this.digest);
 
   // The replicated state.

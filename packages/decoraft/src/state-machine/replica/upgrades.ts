@@ -182,8 +182,7 @@ export class Upgrades {
     // A migration expects the format of the old `snapshot()`.
     const hasSameFormat =
       activations.of(active.id)?.activated.version === definition.version && !table.fields;
-    if (!activations.semantics.ownSnapshots.isCorrectable || !hasOwnSnapshot(active) || !hasSameFormat)
-      return false;
+    if (!hasOwnSnapshot(active) || !hasSameFormat) return false;
     return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
   }
 
@@ -255,7 +254,7 @@ export class Upgrades {
     activations.activate(table);
     // The state comes from a constructor or a migration, which have no undo log.
     const digest = this.#options.calls.digest.running;
-    if (digest && from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
+    if (from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
     if (before) this.#options.tables.switched(before, table);
     return describeUpgrade(before, table, index);

@@ -22,11 +22,10 @@
  * Stored data outlives the switch, so a new format also needs a mark in that data, and code that reads both forms.
  */
 import { assertInvariant } from '../../base/index.js';
-import { VERSION_6 } from './version-6.js';
-import { VERSION_7 } from './version-7.js';
+import { VERSION_1 } from './version-1.js';
 
 /** The rules and constants by which a log becomes a state. */
-export type Semantics = Readonly<typeof VERSION_6>;
+export type Semantics = Readonly<typeof VERSION_1>;
 
 /** A replica, for its parts that need nothing else from it. */
 export interface SemanticsSource {
@@ -35,10 +34,10 @@ export interface SemanticsSource {
 }
 
 /** Applies until a group's first entry has activated a version, so it must be the same in every release. */
-export const FIRST_SEMANTICS: Semantics = VERSION_6;
+export const FIRST_SEMANTICS: Semantics = VERSION_1;
 
 /** All versions that this release can run, the oldest first. Their numbers have no gaps. */
-export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_6, VERSION_7];
+export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_1];
 
 export function getNewestSemantics(): Semantics {
   return SEMANTICS_VERSIONS.at(-1)!;

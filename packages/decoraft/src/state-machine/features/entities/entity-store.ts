@@ -285,7 +285,6 @@ export class EntityStore {
   /** Adds what no undo log has seen: the results of a constructor, a migration, the hooks and the indexes. */
   #digest({ exists, hasHooks, header, machine, state }: Entity): void {
     const digest = this.#options.calls.digest.running;
-    if (!digest) return;
     if (hasHooks) digest.addBytes(state!);
     else if (!exists || header.version !== this.version) digestFields(digest, machine!);
     for (const { key, value } of header.entries) digest.addText(key).addBytes(value);

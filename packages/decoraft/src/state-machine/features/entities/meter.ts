@@ -29,7 +29,7 @@ export interface Meter {
   readonly creator: string;
   /** Whether the creator's own call has created the entity, and the creator has owned every later call. */
   readonly isPrivate: boolean;
-  /** Whether a command of any other principal has run in it. Both flags are false in records of rc.2. */
+  /** Whether a command of any other principal has run in it. */
   readonly hasOtherCallers: boolean;
   /** The version of the machine, and the log time, at the last measurement. A time of 0 demands the next. */
   readonly version: number;
@@ -55,8 +55,7 @@ function createMeter({ entity, position, version }: MeteredOptions, user: string
 }
 
 function addCaller(meter: Meter, position: CommandPosition): Meter {
-  const { cause, principal, semantics } = position;
-  if (!semantics.commands.hasAttribution) return meter;
+  const { cause, principal } = position;
   if (principal?.id !== meter.creator) return { ...meter, isPrivate: false, hasOtherCallers: true };
   // The arguments of a timer come from the entity itself. A message may bring the data of other users.
   const isOwnData = (cause === 'timer' && !position.isNested) || findCallOwner(position) === meter.creator;

@@ -61,7 +61,7 @@ const FORMAT = 8;
 /** Most lists of most headers are empty. */
 export const NONE: readonly never[] = [];
 
-/** The flags of a record. Only the first is set before version 7 of the semantics. */
+/** The flags of a record. */
 const HAS_METER = 1;
 const HAS_OWNER = 2;
 const IS_PRIVATE = 4;

@@ -22,7 +22,6 @@ import {
 } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
 import type { Timer } from '../../replica/timers/timers.js';
-import type { Letter } from '../../replica/messages/message.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import { countReplyBytes } from '../../replica/sessions/sessions.js';
@@ -96,7 +95,7 @@ export class Erasures implements Feature {
 
   *#applyEntry(erasure: EraseProposal): PausableWork<Uint8Array> {
     const entities = erasure.entities.filter((address) => !this.#hasOtherOwner(address, erasure));
-    const failures = yield* this.apply({ ...erasure, entities }, this.#replica.semantics);
+    const failures = yield* this.apply({ ...erasure, entities });
     return failures.length > 0 ? this.#replica.codec.encode(failures) : NO_BYTES;
   }
 
@@ -106,25 +105,20 @@ export class Erasures implements Feature {
     const record = principals.length > 0 ? store?.readRecord(key) : undefined;
     const owner =
       store && record && findDeclaredOwner(store.machine.instance, key, decodeRecord(record).header.owner);
-    return (
-      this.#replica.semantics.commands.hasAttribution && owner !== undefined && !principals.includes(owner)
-    );
+    return owner !== undefined && !principals.includes(owner);
   }
 
   /** Only an entry may call this, or a restore that prepares the first state of a new cluster. */
-  *apply(erasure: EraseProposal, semantics: Semantics): PausableWork<CleanupFailures> {
+  *apply(erasure: EraseProposal): PausableWork<CleanupFailures> {
     const { keys, machines, meters, named, quotas, sessions } = this.#replica;
     const matcher = createMatcher(erasure);
-    const { hasAttribution } = semantics.commands;
-    const failures =
-      hasAttribution && !erasure.skipsCleanup ? yield* this.cleanups.run(erasure.entities) : [];
+    const failures = erasure.skipsCleanup ? [] : yield* this.cleanups.run(erasure.entities);
     // A child that has not inherited its owner has declared it, so its parent belongs to another.
     const keepsParent = ({ principal }: Journal): boolean =>
-      erasure.keepsParents ||
-      (hasAttribution && erasure.principals.length > 0 && !matchesOwner(matcher, principal));
+      erasure.keepsParents || (erasure.principals.length > 0 && !matchesOwner(matcher, principal));
     for (const address of erasure.entities) this.#eraseEntity(address, keepsParent);
     for (const address of erasure.shared) this.#leaveEntity(address, matcher);
-    this.#eraseLetters(matcher, semantics.erasures);
+    this.#eraseLetters(matcher);
     for (const topic of named.all) named.removeEvents(topic, findEvents(this.#replica, matcher, topic));
     const results = keys.state.findResults(erasure.entities);
     if (machines.activations.of(KEYS_MACHINE)) keys.change((own) => own.erase(erasure.principals, results));
@@ -238,14 +232,12 @@ export class Erasures implements Feature {
       timers.restore(all.map((own) => ({ ...own, waiting: own.waiting.map(hide) })));
   }
 
-  #eraseLetters(matcher: Matcher, { deletesCausedLetters }: Semantics['erasures']): void {
+  #eraseLetters(matcher: Matcher): void {
     const { messages } = this.#replica;
-    const { isCaused, isErased } = createLetterFilters(this.#replica, matcher);
-    const isRelated = (letter: Letter): boolean =>
-      matchesAddress(matcher, letter.message) || isCaused(letter);
-    for (const { message } of messages.remove(deletesCausedLetters ? isRelated : isErased)) {
+    const { isErased } = createLetterFilters(this.#replica, matcher);
+    for (const { message } of messages.remove(isErased)) {
       const { principal, reply } = message;
-      const owner = deletesCausedLetters ? principal?.id : principal?.owner;
+      const owner = principal?.owner;
       // The runs of an erased principal follow at a later entry, and must not begin their undos before that.
       if (owner !== undefined && matcher.hasPrincipal(owner)) continue;
       if (reply && !matchesAddress(matcher, reply)) messages.fail({ ...message, key: undefined }, ERASED);

@@ -239,7 +239,6 @@ export function createLetterFilters(
   return {
     // Any other receiver stays, and may depend on its message, such as a deposit or the removal of a member.
     isErased: ({ message }) => matchesAddress(matcher, message) || startsOwnRun(replica, matcher, message),
-    // Version 6 of the semantics deletes these letters, so this test must not change.
     isCaused({ id, message }) {
       if (!listIds(message.principal).some(matcher.hasPrincipal) && !isFromTarget(message)) return false;
       return (

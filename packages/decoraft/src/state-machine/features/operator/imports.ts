@@ -11,7 +11,6 @@ import {
   areEqualBytes,
   bytesToKey,
   type CheckAccess,
-  createRefusal,
   DecoraftError,
   keyToBytes,
   type Principal,
@@ -111,11 +110,6 @@ export class Imports implements Feature {
   #check<Checked extends Call>(call: Checked, { checkAccess, isApplied, kind }: CheckContext): Checked {
     getOperation(kind, TABLE, call);
     const [name, key, , , origin] = this.#authorize(call, checkAccess);
-    if (!this.#core.semantics.commands.takesImports)
-      throw createRefusal(
-        'SchemaMismatch',
-        'an import needs version 7 of the semantics; finish the upgrade of all nodes',
-      );
     // A repeated command must receive its first reply, whatever the group has activated or forgotten since.
     if (!isApplied) {
       this.#findMachine(name);

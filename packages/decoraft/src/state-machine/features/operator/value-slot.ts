@@ -119,7 +119,6 @@ export class ValueSlot {
   }
 
   #readRow(table: AnyTable, segment: string | undefined): Row {
-    if (!this.#limits.allowsRows) throw this.#refuse('a table cannot be edited; call a command');
     if (segment === undefined) throw this.#refuse('a whole table cannot be edited; edit one of its rows');
     const key = parseRowKey(segment);
     if (key === undefined || !table.has(key))

@@ -183,14 +183,15 @@ export class Backlogs implements Feature, UserBacklogs {
 
   /** Changes whenever a message, a timer or data of a user is added or removed, or the room of all users changes. */
   get #stamp(): string {
-    const { entities, limits, messages, quotas, semantics, timers } = this.#replica;
+    const { entities, limits, messages, quotas, timers } = this.#replica;
     const added = messages.state.lastId + this.#split.state.lastNumber;
-    const parts = [added, quotas.getTotal('messages'), limits.current.messageBytes];
-    if (semantics.quotas.debts) {
-      const timerCount = timers.count + entities.timerCount + messages.state.mailboxes.byUser.timer.total;
-      parts.push(quotas.getTotal('storedBytes'), quotas.getTotal('machineBytes'), timerCount);
-    }
-    return parts.join('/');
+    const timerCount = timers.count + entities.timerCount + messages.state.mailboxes.byUser.timer.total;
+    const totals = [
+      quotas.getTotal('messages'),
+      quotas.getTotal('storedBytes'),
+      quotas.getTotal('machineBytes'),
+    ];
+    return [added, timerCount, limits.current.messageBytes, ...totals].join('/');
   }
 
   #getNeighbour(group: string): Neighbour {

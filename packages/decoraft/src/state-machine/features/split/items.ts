@@ -1,5 +1,5 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
-import type { Principal, Attribution } from '../../../base/index.js';
+import type { Principal } from '../../../base/index.js';
 import type {
   GroupLimits,
   MachineDefinition,
@@ -74,8 +74,6 @@ export interface MessageItem {
   readonly bytes: Uint8Array;
   /** The release of the machine in which the call is valid; -1 if it is not. */
   readonly release: number;
-  /** Not part of `bytes`, because parts upgrade one by one, and the receiver may still have nodes of rc.2. */
-  readonly attribution?: Attribution;
   /** Set if the class of the receiver has partitions. A part on the way may not have activated that class yet. */
   readonly isPartitioned?: boolean;
 }

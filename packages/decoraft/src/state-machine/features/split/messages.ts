@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, hasAttribution, withAttribution } from '../../../base/index.js';
+import { ByteReader, ByteWriter } from '../../../base/index.js';
 import { type Call, checkArguments, type ChildGroup, hasSlot, type Lane } from '../../../protocol/index.js';
 import type { Message } from '../../replica/common/delivery.js';
 import { readMessage, writeMessage } from '../../replica/messages/message.js';
@@ -26,18 +26,9 @@ export class MessageRouter {
     const checked = this.#check(message);
     // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
     const release = checked ? this.#replica.machines.findTable(message.machine)!.release : -1;
-    const { principal } = message;
-    const plain = {
-      ...message,
-      args: checked ?? message.args,
-      principal: principal && withAttribution(principal, {}),
-    };
-    const bytes = writeMessage(new ByteWriter(), plain).finish();
-    const { actor = '', followsSharedTimer = false, owner = '' } = principal ?? {};
-    const extra = principal &&
-      hasAttribution(principal) && { attribution: { actor, owner, followsSharedTimer } };
+    const bytes = writeMessage(new ByteWriter(), { ...message, args: checked ?? message.args }).finish();
     const routing = this.#split.isPartitioned(message.machine) && { isPartitioned: true };
-    this.#split.send(neighbour, { kind: 'message', bytes, release, ...extra, ...routing }, lane);
+    this.#split.send(neighbour, { kind: 'message', bytes, release, ...routing }, lane);
     if (lane === 'messages') this.#backlogs.noteQueued(neighbour, message);
     if (lane === 'messages' && message.principal?.quotas)
       this.#replica.quotas.onForward?.(message.principal, bytes.length);
@@ -53,7 +44,7 @@ export class MessageRouter {
 
   /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, from: string): string | undefined {
-    const message = this.#read(item);
+    const message = readMessage(new ByteReader(item.bytes));
     const next = this.#split.findRoute(message, item.isPartitioned);
     if (next !== undefined) {
       if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
@@ -67,13 +58,6 @@ export class MessageRouter {
     this.#replica.messages.post(message);
     this.#backlogs.noteArrived(message);
     return undefined;
-  }
-
-  #read({ attribution, bytes }: MessageItem): Message {
-    const message = readMessage(new ByteReader(bytes));
-    if (!attribution || !message.principal || !this.#replica.semantics.commands.hasAttribution)
-      return message;
-    return { ...message, principal: withAttribution(message.principal, attribution) };
   }
 
   #findObstacle(message: Message, release: number, from: string): string | undefined {

@@ -203,7 +203,7 @@ export class Splitter {
       return hasSlot(child, this.#split.getSlot(machine, parseEventParameters(key)[0] as string));
     });
     const erasures = [...this.#replica.erasures.memory.encode()];
-    const isSwept = this.#rules.reportsSweeps && !this.tables.isSweeping;
+    const isSwept = !this.tables.isSweeping;
     this.#split.send(child.group, {
       kind: 'hand-over',
       timeMs,

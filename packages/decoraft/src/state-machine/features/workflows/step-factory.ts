@@ -58,14 +58,13 @@ class SingleStep {
 
 /** Creates the steps of one replay. Each method throws a `Mistake` for an invalid argument. */
 export class StepFactory {
-  readonly ledger: StepLedger;
+  readonly ledger = new StepLedger();
   readonly #codec: ValueCodec;
   readonly #semantics: Semantics;
   /** Whether each request records the line that has created it. That is slow. */
   readonly #isTracing: boolean;
 
   constructor(codec: ValueCodec, semantics: Semantics, isTracing: boolean) {
-    this.ledger = new StepLedger(semantics.workflows.refusesLostSteps);
     this.#codec = codec;
     this.#semantics = semantics;
     this.#isTracing = isTracing;

@@ -27,11 +27,6 @@ export class StepLedger {
   readonly #unused = new Map<Steps<unknown>, object | undefined>();
   /** The requests that have not reached the replay, because a loop or a spread has taken them. */
   readonly #lost = new Set<Request>();
-  readonly #refusesLostSteps: boolean;
-
-  constructor(refusesLostSteps: boolean) {
-    this.#refusesLostSteps = refusesLostSteps;
-  }
 
   /** Runs code of the workflow, and follows the generators that its release reports meanwhile. */
   followGenerators<Result>(code: () => Result): Result {
@@ -60,7 +55,7 @@ export class StepLedger {
   /** Must be called when a step yields its request. */
   offer(request: Request): void {
     this.yielded = request;
-    if (this.#refusesLostSteps) this.#lost.add(request);
+    this.#lost.add(request);
   }
 
   /** Must be called when that request reaches the replay. */

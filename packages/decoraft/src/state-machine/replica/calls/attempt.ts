@@ -194,7 +194,7 @@ export class Attempt {
    *
    * @param verifyFirst Checks the final fields of the first instance. If it throws, it must have restored them.
    */
-  settle(digest: Digest | undefined, verifyFirst: () => void): void {
+  settle(digest: Digest, verifyFirst: () => void): void {
     const { changes, first } = this;
     for (const change of changes) this.#inRealm(change, () => change.fields.prepare(change.command));
     this.hasFailedLate = true;
@@ -206,12 +206,12 @@ export class Attempt {
     this.hasFailedLate = false;
   }
 
-  #settle(change: Change, digest: Digest | undefined): void {
+  #settle(change: Change, digest: Digest): void {
     const { command, fields, participant } = change;
     rethrowFault();
     fields.commit();
     change.isSettled = true;
-    if (digest && fields !== UNPROTECTED)
+    if (fields !== UNPROTECTED)
       digestChanges(digest, command.machine, fields.log, hasLocalFields(this.first.command.machine));
     this.#inRealm(change, () => participant.prepare?.(command));
   }

@@ -173,7 +173,7 @@ export class Transaction implements VerifiedTransaction {
     for (const { command, fields, participant } of changes) {
       participant.beforeCommit?.();
       this.#storeOutput(command);
-      if (digest) command.addOutputTo(digest);
+      command.addOutputTo(digest);
       participant.commit?.(command, fields.log);
     }
     this.#nested!.close();

@@ -9,7 +9,6 @@
  * call has done before it failed.
  */
 import { ByteReader, ByteWriter, DecoraftError, getDetail } from '../../../base/index.js';
-import type { SemanticsSource } from '../../semantics/versions.js';
 import { Digest } from '../../state/digest.js';
 import type { Section } from '../common/sections.js';
 
@@ -31,36 +30,27 @@ export class CallDigest {
     },
     convertForRestore: (head) => head,
   };
-  readonly #core: SemanticsSource;
-  readonly #running = new Digest();
+  /** Takes the effects of the entry being applied. */
+  readonly running = new Digest();
   #beforeCall = 0;
 
-  constructor(core: SemanticsSource) {
-    this.#core = core;
-  }
-
-  /** Takes the effects of the entry being applied; `undefined` while the semantics have no digests. */
-  get running(): Digest | undefined {
-    return this.#core.semantics.commands.hasDigests ? this.#running : undefined;
-  }
-
   beginEntry(): void {
-    this.#running.value = this.value | 0;
+    this.running.value = this.value | 0;
     this.methods = NO_METHODS;
   }
 
   endEntry(index: number): void {
-    this.value = this.#running.value >>> 0;
+    this.value = this.running.value >>> 0;
     if (this.methods.length > 0) this.lastCallIndex = index;
   }
 
   beginCall(method: string): void {
     if (!this.methods.includes(method)) this.methods = [...this.methods, method];
-    this.#beforeCall = this.#running.value;
+    this.#beforeCall = this.running.value;
   }
 
   discardCall(): void {
-    this.#running.value = this.#beforeCall;
+    this.running.value = this.#beforeCall;
   }
 
   /** Replaces the effects of the current call by the codes of its error. */
@@ -69,6 +59,6 @@ export class CallDigest {
     const error = DecoraftError.from(thrown);
     const declaredCode = String(getDetail(error, 'code'));
     // Node.js changes the codes of its own errors between versions.
-    this.running?.addText(error.code).addText(declaredCode.startsWith('ERR_') ? 'undefined' : declaredCode);
+    this.running.addText(error.code).addText(declaredCode.startsWith('ERR_') ? 'undefined' : declaredCode);
   }
 }

@@ -49,7 +49,7 @@ export function isLight(
  */
 export function getShortOverdraft(
   argumentBytes: number,
-  { shortBytes, stopsAt }: NonNullable<Semantics['quotas']['debts']>,
+  { shortBytes, stopsAt }: Semantics['quotas']['debts'],
 ): number {
   return stopsAt.empty - ((stopsAt.empty - stopsAt.ordinary) * argumentBytes) / shortBytes;
 }

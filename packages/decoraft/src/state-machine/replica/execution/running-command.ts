@@ -231,12 +231,6 @@ export class RunningCommand implements Running {
   }
 
   declareOwner(owner: string): void {
-    const { machine, obstacles, position } = this;
-    if (!position.semantics.commands.hasAttribution) {
-      const message = `${machine.name}: declareOwner() needs version 7 of the semantics; finish the upgrade of all nodes`;
-      obstacles.transientError ??= new DecoraftError('Unavailable', message);
-      throw obstacles.transientError;
-    }
     this.newOwner = owner;
   }
 

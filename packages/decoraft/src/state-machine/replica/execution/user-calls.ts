@@ -252,18 +252,11 @@ export class UserCalls {
   /**
    * Applies the entry of a verdict. Its call has failed earlier, because supervisors read verdicts ahead.
    *
-   * @throws DecoraftError `Corrupted` if this state includes the call, which `decoraft skip` can cause. Not with
-   *   digests: they show the difference, and the node then copies the state of another member.
+   * After `decoraft skip`, this state may include the call. The digests then differ, and the node copies the state
+   * of another member.
    */
-  applyVerdict({ position, report }: VerdictProposal): void {
-    const others = this.#failed.filter((each) => compareCallPositions(each, position) !== 0);
-    if (others.length === this.#failed.length && !this.digest.running)
-      throw new DecoraftError(
-        'Corrupted',
-        `this node has run ${report.method} in entry ${position.index}, which an operator has skipped since; ` +
-          'restart the node, and if this error remains, restart it with an empty data directory',
-      );
-    this.#failed = others;
+  applyVerdict({ position }: VerdictProposal): void {
+    this.#failed = this.#failed.filter((each) => compareCallPositions(each, position) !== 0);
   }
 }
 

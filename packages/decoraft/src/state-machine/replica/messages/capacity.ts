@@ -109,10 +109,8 @@ export class Capacity {
 
     // One receiver that cannot run must not fill the limits for all other receivers.
     if (mailboxes.waiting.size === 0 || isModest) return undefined;
-    const mailbox = this.#rules.keepsOrder
-      ? mailboxes.findWaiting(receiver, sender)
-      : mailboxes.findMessages(receiver);
-    if (!mailbox?.isWaiting) return undefined;
+    const mailbox = mailboxes.findWaiting(receiver, sender);
+    if (!mailbox) return undefined;
     const problem = `${mailbox.count} messages already wait for this receiver`;
     if (mailbox.count > this.#rules.waitingFraction * maxCount) return noRoom(problem, 'messages');
     if (weigh(mailbox) > this.#rules.waitingFraction * maxBytes) return noRoom(problem, 'messageBytes');

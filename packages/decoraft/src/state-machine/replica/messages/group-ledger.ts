@@ -237,13 +237,6 @@ export class GroupLedger {
     const { debts, messagesAboveQuota } = this.#rules;
     if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
     const hasFewMessages = sending.totalWeight + this.getUsed(principal.id, 'messages') <= messagesAboveQuota;
-    if (!debts) {
-      const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0));
-      return (
-        check('entities') ?? (hasFewMessages ? undefined : (check('storedBytes') ?? check('machineBytes')))
-      );
-    }
-
     const { harmless, ordinary } = debts.stopsAt;
     const mayDelete = hasFewMessages && !sending.addsData && sending.argumentBytes <= debts.shortBytes;
     // The commands of one entry all run before their messages, so the data in those messages must count already.
@@ -272,7 +265,6 @@ export class GroupLedger {
 
   /** Returns how much a user holds here if that is above its quota, and otherwise 0. For other parts of the group. */
   getOverdrawn(user: LoggedPrincipal, holding: DebtHolding): number {
-    if (!this.#rules.debts) return 0;
     const used = this.getUsed(user.id, holding);
     return used > toAllowance(this.#createNeed(user, holding, 0)) ? used : 0;
   }
@@ -319,11 +311,11 @@ export class GroupLedger {
 
   #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
     const { ownership } = this.#core.features;
-    const { debts, findExcess } = this.#rules;
+    const { findExcess } = this.#rules;
     const claim = this.#toClaim(need, letter, store);
     if (need.holding !== 'messages') return findExcess(claim);
     // Light messages, and those of another group, can take a user above this limit. Only running them makes room.
-    if (claim.isReplacement && (debts || ownership.hasNeighbours)) return undefined;
+    if (claim.isReplacement) return undefined;
     const remote = ownership.backlogs?.getRemote(need.user) ?? 0;
     const isFullElsewhere = remote > 0 && remote >= toAllowance(need);
     return findExcess(claim) ?? (isFullElsewhere ? createRemoteExcess(need.user, 'messages') : undefined);

@@ -8,8 +8,6 @@
  * - One for each sender whose message was **set aside**, because that message waits for something of its own, such as
  *   the turn of its user, and must not delay other senders. The later messages of that sender follow it there.
  *
- * Semantics 6 had a fourth kind, for each sender and user, in which a message waited for a quota while others passed it.
- *
  * A mailbox exists while it has a letter. It is in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
 import {
@@ -23,7 +21,7 @@ import {
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import type { Need } from '../common/shortage.js';
 import { type Address, type Backlog, countCall, type Message } from '../common/delivery.js';
-import { type Aside, getKind, type Letter, tally } from './message.js';
+import { getKind, type Letter, tally } from './message.js';
 
 const PAUSED: MessageError = {
   code: 'Unavailable',
@@ -82,8 +80,8 @@ export class Mailbox implements Backlog {
 
   /** Whether this is the mailbox that takes the messages of all senders. */
   get isShared(): boolean {
-    const { aside, message } = this.first;
-    return !aside && message.timer === undefined;
+    const { isAside, message } = this.first;
+    return !isAside && message.timer === undefined;
   }
 }
 
@@ -112,7 +110,7 @@ export class Mailboxes {
   readonly total: Backlog = { count: 0, bytes: 0 };
   /**
    * The part of {@link total} that the limits for clients do not count: the messages that other messages have sent, and
-   * the letters that a full quota may stop. Otherwise a few users could keep those limits full.
+   * the timers that a full quota may stop. Otherwise a few users could keep those limits full.
    */
   readonly exempt: Backlog = { count: 0, bytes: 0 };
   /** The rest of {@link total}, by the machine of the receiver. */
@@ -128,7 +126,7 @@ export class Mailboxes {
   readonly #timerCounts = new Map<MachineId, number>();
   /** The part of those timers that no ledger limits. */
   readonly #timerCountsWithoutUser = new Map<MachineId, number>();
-  /** The number of letters that are set aside. It is usually 0, which spares {@link findEarlier} a lookup. */
+  /** The number of letters that are set aside. It is usually 0, which spares {@link wouldOvertake} a lookup. */
   #asideCount = 0;
 
   /** Returns the shared mailbox of a receiver. */
@@ -185,11 +183,10 @@ export class Mailboxes {
     return this.countTimers(message.machine) > 0 && this.#byName.has(getMailboxName({ message }));
   }
 
-  /** Returns the kind of mailbox with messages that were set aside, and that this letter must not overtake. */
-  findEarlier({ aside, message }: Letter): Aside | undefined {
-    if (this.#asideCount === 0 || message.timer !== undefined || aside === 'user') return undefined;
-    if (!aside && this.#byName.has(getMailboxName({ message, aside: 'sender' }))) return 'sender';
-    return this.#byName.has(getMailboxName({ message, aside: 'user' })) ? 'user' : undefined;
+  /** Whether a letter of a shared mailbox has a sender whose earlier messages were set aside. */
+  wouldOvertake({ isAside, message }: Letter): boolean {
+    if (this.#asideCount === 0 || message.timer !== undefined || isAside) return false;
+    return this.#byName.has(getMailboxName({ message, isAside: true }));
   }
 
   /** Returns the mailboxes that wait for the turn of any user. */
@@ -277,20 +274,11 @@ export class Mailboxes {
     mailbox.reason = PAUSED;
   }
 
-  /** Moves the first message of a mailbox to a mailbox in which it delays fewer others, and returns that mailbox. */
-  setAside(mailbox: Mailbox, aside: Aside): Mailbox {
+  /** Moves the first message of a shared mailbox to the mailbox of its sender, and returns that mailbox. */
+  setAside(mailbox: Mailbox): Mailbox {
     const letter = mailbox.first;
     this.shift(mailbox);
-    return this.add({ ...letter, aside });
-  }
-
-  /** Joins the mailboxes that semantics 6 has kept for each user of a sender, in the order of sending. */
-  joinUsers(): void {
-    const all = [...this.ready.toArray(), ...this.listStopped()];
-    if (!all.some(({ first }) => first.aside === 'user')) return;
-    const letters = this.extract(all, ({ aside }) => aside !== undefined);
-    for (const letter of letters.toSorted((left, right) => left.id - right.id))
-      this.add({ ...letter, aside: 'sender' });
+    return this.add({ ...letter, isAside: true });
   }
 
   /** Stops a mailbox until the turn of the user that has caused its first letter. Returns that user. */
@@ -349,22 +337,22 @@ export class Mailboxes {
   }
 
   /** Adds a letter to all counts that include it, or subtracts it. */
-  #tally(mailbox: Mailbox, { aside, message }: Letter, change: 1 | -1): void {
+  #tally(mailbox: Mailbox, { isAside, message }: Letter, change: 1 | -1): void {
     const { chain, hops, machine, timer } = message;
     tally(mailbox, message, change);
     tally(this.total, message, change);
     if (timer !== undefined) this.#timerCounts.set(machine, this.countTimers(machine) + change);
     if (timer !== undefined && !message.principal?.quotas)
       this.#timerCountsWithoutUser.set(machine, this.countTimersWithoutUser(machine) + change);
-    if (aside) this.#asideCount += change;
-    if (aside && message.principal?.quotas) {
+    if (isAside) this.#asideCount += change;
+    if (isAside && message.principal?.quotas) {
       mailbox.countByUser ??= new Ledger();
       mailbox.countByUser.add(message.principal.id, change);
     }
     countCall(this.byUser[getKind(message)], message, change);
     if (timer === undefined && message.principal?.quotas)
       this.argumentBytesByUser.add(message.principal.id, change * message.args.length);
-    const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
+    const mayWaitForQuota = timer !== undefined && message.principal?.quotas !== undefined;
     const isExempt = hops > 0 || mayWaitForQuota;
     if (!isExempt && message.principal?.quotas) this.countedByUser.add(message.principal.id, change);
     if (isExempt) tally(this.exempt, message, change);
@@ -378,12 +366,10 @@ export class Mailboxes {
 }
 
 /** Returns a text that is equal for the letters of one mailbox. A shared mailbox has the address of its receiver. */
-function getMailboxName({ aside, message }: Omit<Letter, 'id'>): string {
+function getMailboxName({ isAside, message }: Omit<Letter, 'id'>): string {
   const address = formatAddress(message);
   if (message.timer !== undefined) return JSON.stringify({ address, user: getUser(message.principal) });
-  if (aside === 'user')
-    return JSON.stringify({ address, sender: message.sender, user: message.principal?.id });
-  return aside ? getSenderName(address, message.sender) : address;
+  return isAside ? getSenderName(address, message.sender) : address;
 }
 
 const getSenderName = (address: string, sender: string): string => JSON.stringify({ address, sender });

@@ -24,9 +24,6 @@ export interface StoppedLetter extends Letter {
  */
 const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, needs: 5, errors: 6, paused: 7 } as const;
 
-/** The values of `Letter.aside`, by their byte in a snapshot. */
-const ASIDES = [undefined, 'sender', 'user'] as const;
-
 export class MessageState {
   /** The highest ID that a letter has received. */
   lastId = 0;
@@ -147,13 +144,13 @@ function listLetters(mailboxes: readonly Mailbox[]): Letter[] {
   return mailboxes.flatMap(({ letters }) => letters.toArray());
 }
 
-function writeLetter(writer: ByteWriter, { aside, message }: Letter): void {
-  writer.u8(ASIDES.indexOf(aside));
+function writeLetter(writer: ByteWriter, { isAside, message }: Letter): void {
+  writer.u8(isAside ? 1 : 0);
   writeMessage(writer, message);
 }
 
 function readLetter(id: number, reader: ByteReader): Letter {
-  return { id, aside: ASIDES[reader.u8()], message: readMessage(reader) };
+  return { id, isAside: reader.u8() === 1, message: readMessage(reader) };
 }
 
 function hasError(letter: StoppedLetter): letter is Letter & { readonly error: MessageError } {

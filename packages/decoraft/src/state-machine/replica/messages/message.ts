@@ -23,11 +23,8 @@ export interface Letter {
   readonly id: number;
   readonly message: Message;
   /** Set if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
-  readonly aside?: Aside | undefined;
+  readonly isAside?: boolean;
 }
-
-/** The messages that share a mailbox after they were set aside: all of one sender, or in semantics 6 only those of one user. */
-export type Aside = 'sender' | 'user';
 
 export const getKind = ({ timer }: Message): MessageRecord['kind'] =>
   timer === undefined ? 'message' : 'timer';

@@ -278,7 +278,6 @@ export class Messages implements Delivery {
   /** Retries every waiting mailbox. Must be called after an upgrade, because other code has other needs. */
   wakeAll(): void {
     const { mailboxes } = this.state;
-    if (this.#rules.keepsOrder) mailboxes.joinUsers();
     for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
   }
 
@@ -402,10 +401,9 @@ export class Messages implements Delivery {
     const { message } = mailbox.first;
     this.noteChange();
     if (this.#core.features.pausedMachines.has(message.machine)) return mailboxes.pause(mailbox);
-    const earlier = mailboxes.findEarlier(mailbox.first);
-    if (earlier) {
+    if (mailboxes.wouldOvertake(mailbox.first)) {
       // An earlier message of the same sender was set aside, so this one queues after it.
-      mailboxes.setAside(mailbox, earlier);
+      mailboxes.setAside(mailbox);
       return;
     }
     if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#holdFirst(mailbox);
@@ -559,9 +557,7 @@ export class Messages implements Delivery {
       (need.kind === 'dead-letter' && letter.message.principal?.quotas !== undefined);
     // The messages of other senders would not have these needs, and continue.
     const isOwnNeed = isOfUser || need.kind === 'full-limit';
-    const aside = this.#rules.keepsOrder ? 'sender' : 'user';
-    const mustMove = isOwnNeed && letter.message.timer === undefined && letter.aside !== aside;
-    const own = mustMove ? mailboxes.setAside(mailbox, aside) : mailbox;
+    const own = isOwnNeed && mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
     own.reason = reason;
     mailboxes.wait(own, need);
   }
@@ -577,7 +573,7 @@ export class Messages implements Delivery {
   /** Makes the first letter of a mailbox wait for the turn of its user, without delaying other senders. */
   #holdFirst(mailbox: Mailbox): void {
     const { mailboxes } = this.state;
-    const own = mailbox.isShared ? mailboxes.setAside(mailbox, 'sender') : mailbox;
+    const own = mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
     own.reason = NO_TURN;
     const user = mailboxes.hold(own);
     this.#core.quotas.hold(user);

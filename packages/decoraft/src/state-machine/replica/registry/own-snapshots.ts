@@ -65,9 +65,9 @@ export class OwnSnapshots {
 
   /** Decides whether the commands of a machine test its hooks. Must follow each change of its code or of the semantics. */
   *examine(machine: RegisteredMachine): PausableWork {
-    const { calls, semantics } = this.#core;
+    const { calls } = this.#core;
     this.#keep(machine, undefined);
-    if (semantics.ownSnapshots.maxTestedBytes === 0 || !hasOwnSnapshot(machine)) return;
+    if (!hasOwnSnapshot(machine)) return;
     this.#keep(machine, yield* trySnapshot(calls, machine, () => this.#testHooks(machine)));
   }
 
@@ -84,7 +84,7 @@ export class OwnSnapshots {
     try {
       const state = this.#testHooks(machine);
       this.#keep(machine, state);
-      if (state) this.#core.calls.digest.running?.addBytes(state);
+      if (state) this.#core.calls.digest.running.addBytes(state);
     } catch (thrown) {
       // `restore()` changes objects that open snapshots and live queries have read.
       this.#core.views.settle(machine.id);

@@ -103,7 +103,7 @@ export class TableStore {
       rowDigest.addText(key).addBytes(value ?? NO_BYTES);
       sum = (sum + rowDigest.value) | 0;
     }
-    this.#core.calls.digest.running?.addWord(sum);
+    this.#core.calls.digest.running.addWord(sum);
   }
 
   /** Makes the leader log two rows that violate a new unique index. */

@@ -23,7 +23,7 @@ import {
 import type { RequestedTimer, StateMachine } from '../../api/machine.js';
 import type { CommandPosition } from '../common/position.js';
 
-type Caller = Pick<CommandPosition, 'cause' | 'isNested' | 'principal' | 'semantics'>;
+type Caller = Pick<CommandPosition, 'cause' | 'isNested' | 'principal'>;
 
 /** The relation of an entity to its users. A single machine is always shared. */
 export interface Belonging {
@@ -52,9 +52,9 @@ export function findDeclaredOwner(
 }
 
 /** Returns the user who owns the arguments of a command, if any does. */
-export function findCallOwner({ cause, isNested, principal, semantics }: Caller): string | undefined {
+export function findCallOwner({ cause, isNested, principal }: Caller): string | undefined {
   // The arguments of a nested call come from another entity, which may have added the data of other users.
-  if (!principal || isNested || !semantics.commands.hasAttribution) return undefined;
+  if (!principal || isNested) return undefined;
   if (cause === 'message' || cause === 'timer') return principal.owner;
   return isReserved(principal.id) ? undefined : principal.id;
 }
@@ -65,8 +65,8 @@ export function attribute(
   requester: Requester,
   { continuesCall, to }: Pick<RequestedTimer, 'continuesCall' | 'to'>,
 ): LoggedPrincipal | undefined {
-  const { cause, principal, semantics } = position;
-  if (!principal || !semantics.commands.hasAttribution) return principal;
+  const { cause, principal } = position;
+  if (!principal) return undefined;
   const { declaredOwner } = requester;
   const callOwner = findCallOwner(position);
   if (continuesCall)

@@ -1,0 +1,299 @@
+/**
+ * The first version of the semantics. Once it is published, logs depend on each value and each function here. From
+ * then on, never change one: add a version, as `versions.ts` describes.
+ *
+ * Budgets are counts and sizes, and pauses are in log time, because all replicas must stop at the same point.
+ */
+import { findExcess, getCeiling } from '../../base/index.js';
+import { createRandom } from './random.js';
+
+const KIB = 1_024;
+const MIB = 1_024 * KIB;
+const HOUR_MS = 3_600_000;
+
+export const VERSION_1 = {
+  version: 1,
+
+  commands: { createRandom },
+
+  /**
+   * The number of due timers per machine that fire at one entry, and of items that ended sessions release there.
+   * The leader appends further entries at once for the rest.
+   */
+  dueWork: {
+    perEntry: 500,
+    /** The entry of a client does only little of this work, to keep its latency low. */
+    perCommand: 20,
+    /** The cost of an ended session that holds nothing: every machine is still called. */
+    perSession: 10,
+  },
+
+  sessions: {
+    /** The sessions above the group's limit, for nodes and operators. */
+    reserved: 1_000,
+    /** The number of tickets that are kept after their sessions have ended. */
+    maxEndedTickets: 4_096,
+  },
+
+  timers: {
+    /** The timers above the group's limit, for `StateMachine.scheduleReserved`. */
+    reserved: 1_000,
+    /** Low, because an entity encodes all its timers whenever it leaves the heap. */
+    maxPerEntity: 1_000,
+    /** Messages and timers may fill this multiple of a limit on timers. */
+    overdraft: 4,
+    /**
+     * The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their
+     * owners, which may be on disk. The timers of users have their own limit: see `GroupLedger.takesTimer`.
+     */
+    maxWaiting: 50_000,
+    /** The delay of a user's due timers for which the heap has no room. */
+    postponeMs: 10_000,
+  },
+
+  messages: {
+    /** The ages at which a message that delays another user may fill more of a quota, and at which it fails. */
+    blocking: { overdueMs: 2_000, failsMs: 30_000 },
+    /** The most mailboxes of one user that wait for a try with the full time limit. */
+    maxWaitingForFullLimit: 1_000,
+    /** The pause before such a try, which starts again when another try of that user has had a fault. */
+    fullLimitPauseMs: 5_000,
+    /**
+     * For each message that an entry has added, it may run this many more letters than other entries. Otherwise
+     * clients could add messages faster than the group runs them.
+     */
+    runsPerAdded: 100,
+    /** The most messages and due timers that one entry runs, without those that have waited. */
+    maxRuns: 4_000,
+    /** After this many hops, a chain continues at the next entry. So an endless chain cannot delay clients. */
+    hopsPerEntry: 16,
+    /** The largest encoded result or error that a reply can carry, and the largest value in a journal. */
+    maxReplyBytes: 256 * KIB,
+    /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
+    reserveWithoutRollback: 2,
+    /**
+     * The total size of pending messages at which each kind of sender is refused, in multiples of the limit
+     * `messageBytes`. All are above 1: clients can fill that limit, and their messages still need room to send more.
+     */
+    stopsAt: {
+      /** A message whose chain is large already: probably each message of that chain sends several more. */
+      largeChain: 2,
+      /** A message or timer that sends to a receiver whose mailbox is large already. */
+      largeMailbox: 3.5,
+      /** A client, even if nearly all pending messages belong to chains, which its own limits do not count. */
+      client: 3.75,
+      /** Any other message or timer, and the messages that arrive from another part of a split group. */
+      accepted: 4,
+      /** A relay: a message that sends only one further message, and so does not raise their number. */
+      relay: 4.25,
+    },
+    /** A chain or a mailbox is large above this part of the limit `messageBytes`. */
+    largeFraction: 1 / 64,
+    /** While the first message for a receiver waits, clients may queue this part of the limits after it. */
+    waitingFraction: 0.1,
+    /**
+     * Clients may queue this part of the limits for paused machines. These messages do not count against those
+     * for other machines until the pause ends, and even then must leave room for them.
+     */
+    pausedFraction: 0.5,
+    /**
+     * Other users may have filled the room for a waiting or paused receiver. A user may still have this part of the
+     * limit `messages` pending. The ledger limits the sum over all users.
+     */
+    modestFraction: 0.001,
+  },
+
+  events: {
+    /** Messages and timers wait at this multiple of a sink's limits, so that clients cannot take all their room. */
+    overdraft: 2,
+    /** This many named subscriptions may each use the limits in full. More subscriptions share that total. */
+    fullShares: 4,
+  },
+
+  quotas: {
+    findExcess,
+    getCeiling,
+    /** The runs of each kind of deferred work between two turns of a user. At most 255: snapshots store a byte. */
+    runsPerTurn: 32,
+    /**
+     * The multiple of a quota that each cause may fill. Accepted work needs room to finish, and a command that
+     * cleans up must still run after that.
+     */
+    stopsAt: { client: 1, message: 2, timer: 2, lightMessage: 3, cleanup: 4 },
+    /** A message is light if it is among the first of its chain, and adds at most this for each KiB that it has. */
+    light: { hops: 4, bytes: 4 * KIB, messages: 4, others: 1 },
+    /** See `replica/execution/debts.ts`. */
+    debts: {
+      /** The multiple of a quota above which a user can start no more messages of each kind: see `getShortOverdraft`. */
+      stopsAt: { ordinary: 1, empty: 2, harmless: 2.5 },
+      /** The same for a short message and the user's share of a room. Below the multiple at which messages wait. */
+      shortStopsAtShare: 1.1,
+      /** The most encoded arguments of a short message, including the key of its receiver. */
+      shortBytes: 256,
+    },
+    /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
+    callBytes: 2 * KIB,
+    /**
+     * A user whose data is above its quota may still have this many small messages, which may delete data. Timers
+     * and messages may also take a user to this many, however low the limit `messageBytes` is.
+     */
+    messagesAboveQuota: 16,
+  },
+
+  /** See `features/entities/meter.ts`. */
+  entityMeters: {
+    /** The allowance of any command. */
+    commandBytes: 384,
+    /** The further allowance for each byte of a command's arguments. */
+    argumentFactor: 4,
+    /** An entity is measured when the allowances reach this part of its size. */
+    unmeasuredFraction: 1 / 16,
+    /** A large entity is measured earlier, when the allowances reach this many bytes. */
+    maxUnmeasuredBytes: 32 * KIB,
+    maxUnmeasuredMs: 1_000,
+    /** Above this part of the quota `storedBytes`, each command is measured. */
+    exactFraction: 0.5,
+  },
+
+  /** See `features/space/machine-meters.ts`. */
+  machineMeters: {
+    /** The estimate for a command that is not observed, in addition to its arguments. */
+    commandBytes: 128,
+    /** Each command pays for weighing this many values, so that its cost does not grow with the state. */
+    valuesPerCommand: 4,
+    minCommands: 64,
+    /** Without enough commands, a changed machine is weighed at this pace: about a thousandth of the time. */
+    valuesPerMs: 10,
+    minPauseMs: 1_000,
+    /** Above this part of its limit, a user may be waiting for the room that another caller has freed. */
+    urgentFraction: 0.5,
+    /** The pace while there is such a user. */
+    urgentValuesPerMs: 100,
+    /** Above this multiple of a user's quota, each of its commands weighs the whole state. */
+    exactOverdraft: 2.5,
+    /** The assumed size of a state whose `snapshot()` has failed, so that the next attempt comes late. */
+    valuesAfterFailure: 100_000_000,
+    /** Encoding this many bytes takes about as long as weighing one value. */
+    encodedBytesPerValue: 64,
+  },
+
+  releases: {
+    /** The releases of each machine that a rollback can choose from. Every snapshot contains their tables. */
+    maxKept: 4,
+    /** The pace at which entities migrate. A command waits for at most one step. */
+    slowSweep: { keysPerStep: 20, intervalMs: 100 },
+    /** The pace while an index or a failed entity waits for the migration. */
+    fastSweep: { keysPerStep: 100, intervalMs: 20 },
+  },
+
+  /** For single machines with their own `snapshot()`. */
+  ownSnapshots: {
+    /** Each command tests the hooks, until the encoded state exceeds this size. */
+    maxTestedBytes: 16 * KIB,
+  },
+
+  /** The limits of `ref`, for one command or query with all its nested calls. */
+  nestedCalls: { maxRead: 1_000, maxChanged: 100, maxDepth: 8 },
+
+  indexes: {
+    maxValueBytes: 1_000,
+    /** The most keys of one entity in one index. */
+    maxKeys: 1_000,
+  },
+
+  tables: {
+    /** The limits of one command, across all its tables. Its writes stay in memory until it has succeeded. */
+    maxWrites: 10_000,
+    maxWrittenBytes: 16 * MIB,
+    /** Limits the memory of one call of `range`: 1,000 rows of the largest size would take a gigabyte. */
+    maxRangeBytes: 16 * MIB,
+    /** The most rows that one round of background work migrates and indexes. A large row counts as several. */
+    rewrittenRowsPerRound: 200,
+    /** The most rows of cleared tables that one round deletes, for each machine. */
+    deletedRowsPerRound: 1_000,
+    /** A round ends when its rows reach this size, even if it could take more rows. */
+    bytesPerRound: MIB,
+    /** Visiting a directory counts as this many rows of a round. */
+    directoryCost: 4,
+    roundIntervalMs: 20,
+  },
+
+  /** A journal keeps the version under which it was created: see `Journal.semanticsVersion`. */
+  workflows: {
+    /** The limits of a journal. `USAGE` in `journal.ts` lists their effects. */
+    maxSteps: 2_000,
+    maxBytes: 4 * MIB,
+    /** A step keeps arguments up to this size for operators. Larger arguments would soon fill the journal. */
+    smallValueBytes: 4 * KIB,
+    /** The most parts of one `all` or `race` that run at once. */
+    maxRunningParts: 1_000,
+    /** The bounds of the pause after which a run looks for a missing machine or command again. */
+    minRetryMs: 100,
+    maxRetryMs: HOUR_MS,
+    serviceDefaults: {
+      timeoutMs: 30_000,
+      backoffMs: 200,
+      maxBackoffMs: 60_000,
+      maxAttempts: Infinity,
+      isCancellable: false,
+    },
+  },
+
+  idempotencyKeys: {
+    maxAgeMs: 24 * HOUR_MS,
+    /** A younger key is never removed to make room: its principal must wait instead. */
+    minAgeMs: 5 * 60_000,
+    maxBytes: 128 * MIB,
+    /** With less free room than this, a command also removes the keys of other principals. */
+    lowBytes: 8 * MIB,
+    /** The same applies when users have filled this part of their room. */
+    crowdedFraction: 0.9,
+    maxResultBytes: 16 * KIB,
+    /** The most keys that one command removes. They free more than the largest result takes. */
+    maxRemovals: 128,
+  },
+
+  splits: {
+    /** The keys that one step of a copy or a purge visits. */
+    keysPerStep: 500,
+    /** Higher than `keysPerStep`, so that a copy keeps up with the commands between two steps. */
+    changesPerStep: 4_096,
+    /** A step stops adding changed entities at this size of the queue, and other entities at twice that. */
+    stepBytes: 256 * KIB,
+    /** A step stops adding changed rows at this size of the queue. */
+    rowChangeBytes: 4 * MIB,
+    rowsPerItem: 1_000,
+    /** A step ends after this many reads that have found rows of partitions that stay. */
+    skippingReadsPerStep: 8,
+    /** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
+    handOverBytes: 64 * MIB,
+    /** With more changed entities or rows, the copy starts again, because its child is probably down. */
+    maxChanged: 100_000,
+    purgeIntervalMs: 20,
+    /** The pause between two reviews of the users' backlogs, unless a backlog has grown. */
+    reviewMs: 100,
+  },
+
+  /** The pace at which the rows of a removed machine are deleted. */
+  removals: {
+    rowsPerRound: 1_000,
+    bytesPerRound: MIB,
+    roundIntervalMs: 20,
+  },
+
+  erasures: {
+    /** The fingerprints that a group keeps of its latest erasures. They take about 10 MB of heap. */
+    maxFingerprints: 100_000,
+    /** Erasures share one sweep if they are within this part of the grace time, because it visits all sessions. */
+    sharedSweepFraction: 0.1,
+    /** The failures of `beforeErasure()` that a group keeps for repeated requests. */
+    maxFailedCleanups: 1_000,
+  },
+
+  /** The limits of a value that an operator edits. */
+  edits: {
+    /** The sum of its parts, characters and bytes. */
+    maxSize: 20_000,
+    maxDepth: 32,
+  },
+};
