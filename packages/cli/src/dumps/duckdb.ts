@@ -1,4 +1,4 @@
-/** The only user of DuckDB, which is an optional dependency. */
+/** The only file that loads DuckDB, which is an optional dependency. */
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage, onAbort, toWellFormed } from 'decoraft/internal/base';
 import {
@@ -39,11 +39,27 @@ export interface QueryResult {
   readonly batches: AsyncIterable<readonly (readonly unknown[])[]>;
 }
 
-/** Opens a database file for the duration of `work`. */
-export async function withDatabase<Result>(
+interface DatabaseFile {
+  readonly path: string;
+  readonly isReadOnly?: boolean;
+}
+
+/** Opens the database of a dump for the duration of `work`. */
+export function withDatabase<Result>(
   invocation: Invocation<object>,
-  { isReadOnly = false, path }: { readonly path: string; readonly isReadOnly?: boolean },
+  file: DatabaseFile,
   work: (database: Database) => Promise<Result>,
+): Promise<Result> {
+  return withConnection(invocation, file, (connection, library) =>
+    work(new Database(library, connection, invocation)),
+  );
+}
+
+/** Opens any database file for the duration of `work`. */
+export async function withConnection<Result>(
+  invocation: Invocation<object>,
+  { isReadOnly = false, path }: DatabaseFile,
+  work: (connection: DuckDb.DuckDBConnection, library: typeof DuckDb) => Promise<Result>,
 ): Promise<Result> {
   const { createTemporaryDirectory, signal, terminal } = invocation;
   // With npx, this package may be installed outside of the project.
@@ -59,7 +75,7 @@ export async function withDatabase<Result>(
   const stopListening = onAbort(signal, () => connection.interrupt());
   try {
     await connection.run("SET TimeZone = 'UTC'");
-    return await work(new Database(library, connection, invocation));
+    return await work(connection, library);
   } finally {
     stopListening();
     connection.closeSync();
