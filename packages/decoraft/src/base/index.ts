@@ -97,6 +97,7 @@ export {
   type CheckAccess,
   copyPrincipal,
   EVERY_USER,
+  findMissingRole,
   type LoggedPrincipal,
   isReserved,
   isTrusted,

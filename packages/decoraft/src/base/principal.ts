@@ -210,3 +210,10 @@ export interface CheckAccess {
 
 /** Whether a role may touch every key, whatever the access rule of an entity or index says. */
 export const isTrusted = (role: string): boolean => role === ADMIN_ROLE || role === BACKEND_ROLE;
+
+/** Returns the reason why a principal may not call a method with these roles; `undefined` if it may. */
+export function findMissingRole(principal: Principal, roles: readonly string[]): string | undefined {
+  const isAllowed = (role: string): boolean => role === ADMIN_ROLE || roles.includes(role);
+  if (roles.includes(EVERY_USER) || principal.roles.some(isAllowed)) return undefined;
+  return `it needs the role ${roles.join(' or ') || ADMIN_ROLE}; use a token with that role`;
+}

@@ -52,9 +52,9 @@ export const ERASURES: readonly Mutation[] = [
   {
     name: 'attribution: a step has the rights of its payer',
     test: TIMERS,
-    file: `${SOURCES}/state-machine/features/access/entity-access.ts`,
-    find: 'method, copyPrincipal(user), rules)',
-    replace: 'method, user, rules)',
+    file: `${SOURCES}/state-machine/features/access/verdict.ts`,
+    find: 'copyPrincipal(rules.principal!)',
+    replace: 'rules.principal!',
   },
   {
     name: 'attribution: a message loses its owner between parts',

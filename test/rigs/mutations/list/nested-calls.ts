@@ -33,8 +33,15 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: the access of a receiver is not checked',
     test: CALLS,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'if (user) features.guard?.checkDelegated(machine, operation, user, this);',
+    find: 'guard.check(request, this);',
     replace: '',
+  },
+  {
+    name: 'nested calls: the roles of a receiver are not checked',
+    test: 'test/state-machine/access/verdicts.slow.test.ts',
+    file: `${MACHINE}/features/access/verdict.ts`,
+    find: "if (roleRefusal || !isUser || access === 'everybody') return roleRefusal;",
+    replace: "if (!isUser || access === 'everybody') return undefined;",
   },
   {
     name: 'nested calls: each entity has the whole quota',
@@ -116,8 +123,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: a rule refuses all users during a build',
     test: BUILDS,
-    file: `${MACHINE}/features/access/entity-access.ts`,
-    find: 'if (isBuilding(thrown)) throw thrown;',
+    file: `${MACHINE}/replica/calls/nested-calls.ts`,
+    find: 'if (isBuilding(this.#failure)) throw this.#failure;',
     replace: '',
   },
   {

@@ -4,7 +4,7 @@ import {
   assertSynchronous,
   type CallName,
   createRefusal,
-  EVERY_USER,
+  findMissingRole,
   getErrorMessage,
   getErrorMessageWithoutCode,
   isReserved,
@@ -39,7 +39,7 @@ export interface AccessRules {
   /**
    * Roles by name, for classes that you do not own. The key `machine.method` replaces the roles that the
    * method declares; the key `machine` applies to methods that declare none. The same holds for services. The
-   * role `*` means every user.
+   * role `*` means every user. A method that `ref` calls must declare its own roles, or the node does not start.
    */
   readonly roles?: Readonly<Record<string, readonly string[]>> | undefined;
   /** The roles of all remaining methods. By default, only the role `decoraft:admin` may call those. */
@@ -47,7 +47,8 @@ export interface AccessRules {
   /**
    * Decides on calls of machines and services after their roles have matched, for rules that depend on
    * arguments. Must be synchronous. Any result but `true`, and any error, refuses the call with
-   * `PermissionDenied`. Not called for the role `decoraft:admin`.
+   * `PermissionDenied`. Not called for the role `decoraft:admin`. It sees the requests that reach the node, and not
+   * the calls that their methods then make.
    */
   readonly authorize?: ((principal: Principal, call: RequestedCall) => boolean) | undefined;
 }
@@ -75,24 +76,22 @@ export interface Identity {
   readonly isLookedUp?: boolean | undefined;
 }
 
-/** Returns the reason why the roles of a principal do not allow a call, if they do not. */
-function findMissingRole(
+/** Returns the roles of a method: those that it declares, unless the options of the node decide. */
+export function resolveRoles(
   { defaultRoles, roles: byName }: AccessRules,
-  principal: Principal,
+  { method, target }: Pick<CallName, 'method' | 'target'>,
   declared: readonly string[] | undefined,
-  { kind, method, target }: CallName,
-): string | undefined {
+): readonly string[] | undefined {
   const find = (name: string) => (byName && Object.hasOwn(byName, name) ? byName[name] : undefined);
-  const roles = (byName && find(`${target}.${method}`)) ?? declared ?? find(target) ?? defaultRoles;
-  if (!roles) {
-    return (
-      `it declares no roles, so it is for the secret and the role decoraft:admin. If users should call it, write ` +
-      `@${kind}({ roles: ['ROLE'] }), or pass roles: { '${target}.${method}': ['ROLE'] } to startNode; ` +
-      `the role '*' means every user`
-    );
-  }
-  if (roles.some((role) => role === EVERY_USER || principal.roles.includes(role))) return undefined;
-  return `it needs the role ${roles.join(' or ') || ADMIN_ROLE}; use a token with that role`;
+  return (byName && find(`${target}.${method}`)) ?? declared ?? find(target) ?? defaultRoles;
+}
+
+function describeUndeclaredRoles({ kind, method, target }: CallName): string {
+  return (
+    `it declares no roles, so it is for the secret and the role decoraft:admin. If users should call it, write ` +
+    `@${kind}({ roles: ['ROLE'] }), or pass roles: { '${target}.${method}': ['ROLE'] } to startNode; ` +
+    `the role '*' means every user`
+  );
 }
 
 /** The surroundings of a caller. */
@@ -139,7 +138,8 @@ export class AuthenticatedCaller implements Caller {
     const { rules } = this.#scope;
     if (access === 'node') return this.node === undefined ? 'it needs the certificate of a node' : undefined;
     if (access === 'authenticated' || principal.roles.includes(ADMIN_ROLE)) return undefined;
-    const missingRole = findMissingRole(rules, principal, access, call);
+    const roles = resolveRoles(rules, call, access);
+    const missingRole = roles ? findMissingRole(principal, roles) : describeUndeclaredRoles(call);
     if (missingRole !== undefined || !rules.authorize || !readArguments) return missingRole;
     const args = readArguments();
     try {

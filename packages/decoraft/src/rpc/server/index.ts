@@ -40,7 +40,7 @@ export {
 export type { Intake, Pass, Visitor } from '../security/gate.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
-export { type AccessRules, AuthenticatedCaller, type TokenInfo } from '../security/access.js';
+export { type AccessRules, AuthenticatedCaller, resolveRoles, type TokenInfo } from '../security/access.js';
 export { DEFAULT_QUOTAS, type Quotas, type QuotasOption } from '../security/quotas.js';
 export { isLocalRequest, isProxied } from './http-routes.js';
 export { type ApiRequest, type ApiResponse, NodeRequest, serveFetch, serveNode } from './http-exchange.js';

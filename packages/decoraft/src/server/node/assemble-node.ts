@@ -24,7 +24,7 @@ import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
 import { checkEarlierServiceCalls } from '../workflows/check-services.js';
 import { checkReceivers } from './check-receivers.js';
-import { checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
+import { checkLinkedRoles, checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
 
@@ -232,6 +232,7 @@ export async function assembleNode(
   };
   try {
     checkOpenEntities(node, listServed());
+    checkLinkedRoles(node, listServed());
     checkEarlierServiceCalls(listServed(), server);
     await server.listen();
     await startOrJoin(raft, node);

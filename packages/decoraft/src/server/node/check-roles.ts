@@ -1,8 +1,10 @@
-import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
-import type { AccessRules, RpcServer } from '../../rpc/server/index.js';
+import { DecoraftError, isTrusted } from '../../base/index.js';
+import { listLinks, operationId, SUBSCRIPTIONS_NAME, UNKNOWN_LINK } from '../../protocol/index.js';
+import { type AccessRules, resolveRoles, type RpcServer } from '../../rpc/server/index.js';
 import {
   assertAccessDeclared,
   getDefinition,
+  getEntityOptions,
   getHostedOperations,
   getRoles,
   type StateMachine,
@@ -12,12 +14,12 @@ import type { ServedGroup } from '../group/node-groups.js';
 
 /** Returns the roles of a method, including those from the options of the node. */
 function findRoles(
-  { defaultRoles, roles = {} }: AccessRules,
+  rules: AccessRules,
   name: string,
   machine: StateMachine,
   method: string,
 ): readonly string[] | undefined {
-  return roles[`${name}.${method}`] ?? getRoles(machine, method) ?? roles[name] ?? defaultRoles;
+  return resolveRoles(rules, { target: name, method }, getRoles(machine, method));
 }
 
 /** Throws like `assertAccessDeclared`, for the roles that the options of the node add. */
@@ -27,8 +29,45 @@ export function checkOpenEntities(rules: AccessRules, groups: Iterable<ServedGro
 }
 
 /**
+ * `ref` runs on every replica and in each replay, so the options of one node cannot decide on it.
+ *
+ * @throws DecoraftError `InvalidArgument` if they would give a user's direct call another verdict than `ref` does.
+ */
+export function checkLinkedRoles(rules: AccessRules, groups: Iterable<ServedGroup>): void {
+  for (const group of groups)
+    for (const [name, machine] of group.machines)
+      for (const method of listLinkedMethods(machine, group)) {
+        const declared = formatUserRoles(getRoles(machine, method));
+        const configured = formatUserRoles(findRoles(rules, name, machine, method));
+        if (configured === declared) continue;
+        throw new DecoraftError(
+          'InvalidArgument',
+          `the option roles or defaultRoles gives ${name}.${method} the roles ${configured}, but a machine calls it with ref, ` +
+            `which only checks the roles in the class; declare them in ${machine.constructor.name} instead`,
+        );
+      }
+}
+
+/** Returns the methods and indexes of a machine that both clients and a `ref` of its group may call. */
+function listLinkedMethods(machine: StateMachine, { machines }: ServedGroup): readonly string[] {
+  if (!getEntityOptions(machine)) return [];
+  const { table } = getDefinition(machine.constructor);
+  const links = [...machines]
+    .flatMap(([, caller]) => listLinks(getDefinition(caller.constructor).table))
+    .filter(({ receiver }) => receiver === table.machine || receiver === UNKNOWN_LINK);
+  return table.operations
+    .filter(({ internal, kind }) => !internal && kind !== 'sub')
+    .filter(({ id }) => links.some(({ method }) => method === UNKNOWN_LINK || operationId(method) === id))
+    .map(({ name }) => name);
+}
+
+function formatUserRoles(roles: readonly string[] = []): string {
+  return JSON.stringify(roles.filter((role) => !isTrusted(role)).toSorted());
+}
+
+/**
  * Returns a warning for each class with `access = 'everybody'` that has methods without roles. It is not an error,
- * because users may only be meant to reach the class through `ref` or the steps of a workflow.
+ * because users may only be meant to reach the class through `ref.asSystem` or the steps of a workflow.
  */
 export function* checkSharedMachines(rules: AccessRules, groups: Iterable<ServedGroup>): Iterable<string> {
   for (const [name, machine] of new Map([...groups].flatMap((group) => [...group.machines]))) {

@@ -13,8 +13,8 @@ export interface RoleOptions {
    * The caller needs one of these roles, or `decoraft:admin`; otherwise the call fails with `PermissionDenied`.
    * `['*']` allows every authenticated user. Defaults to the roles of the overridden member, then the static
    * `roles` of the class, then the node's `roles` and `defaultRoles`. Without any, only `decoraft:admin` may
-   * call it. Timers and calls within the class are not checked, and a node without authentication checks
-   * nothing.
+   * call it. `ref` checks them too. Timers, messages, steps of workflows and calls within the class do not, and a
+   * node without authentication checks nothing.
    */
   readonly roles?: readonly string[];
 }

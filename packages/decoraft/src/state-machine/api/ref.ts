@@ -40,7 +40,7 @@ export interface CreateRef {
 }
 
 export interface Ref extends CreateRef {
-  /** Like `ref`, but does not check the receiver's `access`. Use it where your own code has decided on the access. */
+  /** Like `ref`, but does not check the receiver's `roles` and `access`. Use it where your own code has decided. */
   readonly asSystem: CreateRef;
   /** Whether an entity has had a successful command, and was neither destroyed nor erased since. Checks no access. */
   exists(type: MachineClass<StateMachine>, machine: string, key: string): boolean;
@@ -55,8 +55,8 @@ export interface Ref extends CreateRef {
  *   at all. If a call fails, the whole command fails, even if it catches the error.
  *
  * Arguments and results are copies. The receiver has the same time, principal and random numbers as its caller. Its
- * `access` applies to that principal, unless you use `ref.asSystem` or call from an access rule. Its `roles` and
- * `input` schemas do not apply, and its method may be `internal`. An entity that does not exist has its initial
+ * `roles` and `access` apply to that principal as in a direct call, unless you use `ref.asSystem` or call from an access
+ * rule. Its `input` schemas do not apply, and its method may be `internal`. An entity that does not exist has its initial
  * fields, and its first command creates it.
  *
  * One call may read 1,000 other entities, change 100, and nest 8 levels deep.

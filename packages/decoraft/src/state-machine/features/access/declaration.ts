@@ -5,7 +5,7 @@ import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { getOperations } from '../../replica/machines/definition.js';
 
-export const ADVICE =
+const ADVICE =
   "write `static override readonly access = 'owner'` in the class if the key is the ID of the user; " +
   'otherwise use `Workflow.starterOnly` for a workflow, a function `(caller, key, state) => boolean`, ' +
   "or `'everybody'` to admit all users that its `roles` allow";

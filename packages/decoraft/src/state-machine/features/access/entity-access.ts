@@ -1,18 +1,11 @@
 /**
  * # Access per key
  *
- * Enforces `StateMachine.access`. A rule that reads the state decides on commands and subscriptions at their place
+ * Enforces the verdicts of `verdict.ts`. A rule that reads the state decides on commands and subscriptions at their place
  * in the log, on every replica. The leader cannot: it would let a user write after its removal, and refuse a
  * command that follows `join` in the same batch. So the rule is part of the fingerprint, like a command.
  */
-import {
-  copyPrincipal,
-  createRefusal,
-  DecoraftError,
-  forbidContext,
-  isTrusted,
-  type Principal,
-} from '../../../base/index.js';
+import { createRefusal, DecoraftError, getActor, isTrusted, type Principal } from '../../../base/index.js';
 import {
   type Call,
   isBuilding,
@@ -21,25 +14,23 @@ import {
   type SubscribeProposal,
 } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
-import { QueryCaller } from '../../api/query-context.js';
 import { AccessUndeclared } from '../../replica/execution/replies.js';
 import { CallFailed, describeRule } from '../../replica/execution/user-calls.js';
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
-import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
-import { type BugSource, reportBug } from '../../state/bugs.js';
+import type { AccessRequest, Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
+import { assertAccessDeclared, getAccess } from './declaration.js';
 import { isDiscarded } from '../../state/evaluations.js';
 import type { Root } from '../../replica/calls/nested-calls.js';
+import { admitsEverybody, findRefusal } from './verdict.js';
 
-/** An entity. Its instance may be the template of its class, unless that has a rule. */
-type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name'> & BugSource;
 type Method = Pick<Operation, 'kind' | 'name'>;
 
 export class EntityAccess implements Feature, Guard {
   readonly guard: Guard = this;
+  readonly admitsEverybody = admitsEverybody;
   readonly #core: ReplicaCore;
 
   constructor(core: ReplicaCore) {
@@ -52,16 +43,14 @@ export class EntityAccess implements Feature, Guard {
 
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void {
     const { calls, features, machines } = this.#core;
-    const { instance, name } = machines.find(call.machine)!.active;
-    const access = getAccess(instance);
-    if (access === 'everybody' || caller.roles.some(isTrusted) || call.operation === LIST_KEYS.id) return;
-    if (!access)
-      throw createRefusal('PermissionDenied', `the active class of ${name} admits no users; ${ADVICE}`);
+    if (caller.roles.some(isTrusted) || call.operation === LIST_KEYS.id) return;
+    const { active } = machines.find(call.machine)!;
     const method = this.#getMethod(call);
-    if (access !== 'owner' && method.kind === 'cmd') return;
+    const isDecidedInLog = hasRule(active) && method.kind === 'cmd';
+    if (isDecidedInLog || admitsEverybody({ machine: active, method })) return;
     const key = readArguments()[0] as string | undefined;
-    if (access === 'owner' || key === undefined)
-      return assertAllowed({ instance, key, name }, method, caller);
+    if (!hasRule(active) || key === undefined)
+      return this.#checkAlone({ machine: active, key, method }, { principal: caller, isLogged: false });
     const instances = machines.getInstances(call.machine);
     // Subscribers still receive the last events of an entity that is gone.
     if (
@@ -73,23 +62,23 @@ export class EntityAccess implements Feature, Guard {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
       const decide = (): void =>
-        this.#checkAlone({ machine: entity, isLogged: false, principal: caller }, method);
+        this.#checkAlone({ machine: entity, key, method }, { principal: caller, isLogged: false });
       if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, decide);
       else decide();
     });
   }
 
-  checkCommand(entity: RegisteredMachine, name: string, caller: Principal, rules: RuleRunner): void {
-    check(entity, { kind: 'cmd', name }, caller, rules);
+  check(request: AccessRequest, rules: RuleRunner): void {
+    const refusal = rules.principal && findRefusal(request, rules);
+    if (!refusal) return;
+    const message = `${JSON.stringify(getActor(rules.principal))} may not ${describe(request)}: ${refusal.reason}`;
+    throw refusal.isUndeclared
+      ? new AccessUndeclared('PermissionDenied', message)
+      : createRefusal('PermissionDenied', message);
   }
 
-  checkDelegated(receiver: RegisteredMachine, method: Method, user: Principal, rules: RuleRunner): void {
-    if (getAccess(receiver.instance) || user.roles.some(isTrusted))
-      return check(receiver, method, copyPrincipal(user), rules);
-    throw new AccessUndeclared(
-      'PermissionDenied',
-      `${receiver.name} admits no users; declare \`access\` in its class, or call it with this.asSystem in a workflow, and with ref.asSystem elsewhere`,
-    );
+  checkAdmitted(request: AccessRequest, rules: RuleRunner): void {
+    if (getAccess(request.machine.instance)) this.check(request, rules);
   }
 
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void {
@@ -98,7 +87,10 @@ export class EntityAccess implements Feature, Guard {
     if (!hasRule(active)) return;
     calls.runLogged(describeRule(active, key, caller), () => {
       const machine = machines.getInstances(proposal.machine).read(key);
-      this.#checkAlone({ machine, isLogged: true, principal: caller }, this.#getMethod(proposal));
+      this.#checkAlone(
+        { machine, key, method: this.#getMethod(proposal) },
+        { principal: caller, isLogged: true },
+      );
     });
     // For later checks: a new token may have brought the role that the rule needs.
     sessions.get(proposal.origin.session)!.principal = caller;
@@ -118,15 +110,13 @@ export class EntityAccess implements Feature, Guard {
 
   /** Returns the subscriptions that must end. If the rule cannot decide, those are all that depend on it. */
   #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
-    const { calls, machines, queries } = this.#core;
+    const { calls, machines } = this.#core;
     try {
       return calls.runLogged(describeRule(entity, entity.key), () => {
         const instances = machines.getInstances(entity.id);
         const isReplaced = isDiscarded(entity.instance.constructor) && instances.keys!.exists(entity.key);
         const current = isReplaced ? instances.read(entity.key) : entity;
-        return queries.withRules({ machine: current, isLogged: true, principal: undefined }, (rules) =>
-          rules.runRule(current, () => [...this.#findRefused(current)]),
-        );
+        return [...this.#findRefused(current)];
       });
     } catch (thrown) {
       if (thrown instanceof CallFailed || isBuilding(thrown))
@@ -143,22 +133,30 @@ export class EntityAccess implements Feature, Guard {
           yield subscription;
   }
 
-  /** Runs the rule outside of a command. */
-  #checkAlone(root: Root & { readonly principal: Principal }, method: Method): void {
-    this.#core.queries.withRules(root, (rules) => check(root.machine, method, root.principal, rules));
+  /** Checks a request outside of a command or query. */
+  #checkAlone(request: AccessRequest, { isLogged, principal }: Pick<Root, 'isLogged' | 'principal'>): void {
+    const root = { machine: request.machine, isLogged, principal };
+    this.#core.queries.withRules(root, (rules) => this.check(request, rules));
+  }
+
+  /** Each subscriber has a call of its own, so the rule has the same principal and limits as at the start. */
+  #isRefused(entity: RegisteredMachine, method: Method, principal: Principal): boolean {
+    const root = { machine: entity, isLogged: true, principal };
+    const request = { machine: entity, key: entity.key, method };
+    return this.#core.queries.withRules(root, (rules) => findRefusal(request, rules)) !== undefined;
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */
   *#findRefused(entity: RegisteredMachine): Iterable<Subscription> {
     const { sessions, subscriptions } = this.#core;
-    const refusals = new Map<string, string | undefined>();
+    const refusals = new Map<string, boolean>();
     for (const topic of subscriptions.topicsOfInstance(entity.id, entity.key!)) {
       const event = this.#getMethod(parseEventPrefix(topic.key));
       for (const subscription of topic.subscriptions) {
         const id = `${subscription.session}/${event.name}`;
         const principal = sessions.get(subscription.session)?.principal;
-        if (principal && !refusals.has(id)) refusals.set(id, findRefusal(entity, event, principal));
-        if (refusals.get(id) !== undefined) yield subscription;
+        if (principal && !refusals.has(id)) refusals.set(id, this.#isRefused(entity, event, principal));
+        if (refusals.get(id)) yield subscription;
       }
     }
   }
@@ -171,43 +169,10 @@ export class EntityAccess implements Feature, Guard {
   }
 }
 
-const hasRule = ({ instance }: Target): boolean => typeof getAccess(instance) === 'function';
+const hasRule = ({ instance }: RegisteredMachine): boolean => typeof getAccess(instance) === 'function';
 
-function check(entity: RegisteredMachine, method: Method, caller: Principal, rules: RuleRunner): void {
-  if (!hasRule(entity) || caller.roles.some(isTrusted)) return assertAllowed(entity, method, caller);
-  const { key, name, onBug } = entity;
-  rules.runRule(entity, (instance) => assertAllowed({ instance, key, name, onBug }, method, caller));
-}
-
-function assertAllowed(entity: Target, method: Method, caller: Principal): void {
-  const reason = findRefusal(entity, method, caller);
-  if (reason === undefined) return;
-  const call = `${entity.name}[${JSON.stringify(entity.key?.slice(0, 100) ?? '*')}].${method.name}`;
-  throw createRefusal('PermissionDenied', `${JSON.stringify(caller.id)} may not call ${call}: ${reason}`);
-}
-
-function findRefusal(entity: Target, { kind, name }: Method, caller: Principal): string | undefined {
-  const { instance, key } = entity;
-  const access = getAccess(instance);
-  if (!access || access === 'everybody' || caller.roles.some(isTrusted)) return undefined;
-  if (key === undefined) return 'the events of all keys need the role decoraft:backend';
-  if (access === 'owner')
-    return key === caller.id ? undefined : 'only its owner may; use the ID of the user as the key';
-  const decide = (): unknown =>
-    Reflect.apply(access, instance.constructor, [
-      copyPrincipal(caller),
-      key,
-      instance,
-      { kind, method: name },
-    ]);
-  try {
-    const verdict = new QueryCaller(caller).run(() => forbidContext('access', decide));
-    return verdict === true ? undefined : 'the access rule of its class has refused it';
-  } catch (thrown) {
-    // The rule cannot decide yet.
-    if (isBuilding(thrown)) throw thrown;
-    reportBug(entity, 'access', thrown);
-    // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
-    return 'the access rule of its class has thrown; make it return true or false';
-  }
+function describe({ key, machine, method, range }: AccessRequest): string {
+  if (range) return `list ${machine.name}.${method.name}`;
+  const entity = machine.entityOptions ? `[${JSON.stringify(key?.slice(0, 100) ?? '*')}]` : '';
+  return `call ${machine.name}${entity}.${method.name}`;
 }

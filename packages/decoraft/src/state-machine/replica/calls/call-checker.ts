@@ -156,7 +156,7 @@ export class CallChecker {
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
     if (!keys) return caller;
-    // The active class decides, because it runs the call: `EntityIndexes` checks the query of an index.
+    // The active class decides, because it runs the call: `QueryRunner` checks the query of an index.
     if (!isIndex(active.operations.get(id) ?? operation)) features.guard?.admit(call, caller, readArguments);
     return caller;
   }

@@ -9,7 +9,7 @@
  * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
  * does not roll back. For the last reason, a failed call dooms the whole command.
  */
-import { DecoraftError, hasCode, isTrusted, type Principal, rethrowFault } from '../../../base/index.js';
+import { DecoraftError, hasCode, type Principal, rethrowFault } from '../../../base/index.js';
 import {
   checkArguments,
   checkEntityKey,
@@ -38,7 +38,7 @@ import type { PendingEntries } from '../common/stored-entries.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Visit } from '../registry/instances.js';
 import type { BoundOperation } from '../registry/operation.js';
-import type { Features, RuleRunner } from '../registry/seams.js';
+import type { AccessRequest, Features, RuleRunner } from '../registry/seams.js';
 import type { Attempt, Change } from './attempt.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { type Origin, type Receivers, refuseCall } from './receivers.js';
@@ -89,12 +89,18 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     this.#frame = { machine, isLogged, kind: caller ? 'query' : 'command', outer: undefined, depth: 0 };
   }
 
+  get principal(): Principal | undefined {
+    return this.#root.principal;
+  }
+
   /**
    * Whether the outermost call fails, even if it has caught an error. A query may catch all but `Unavailable`: a live
-   * query would keep its fallback, because no read shows when an index is ready.
+   * query would keep its fallback, because no read shows when an index is ready. A rule counts as a query, also within
+   * a command.
    */
   get #isDoomed(): boolean {
-    return this.#failure !== undefined && (this.#attempt !== undefined || isBuilding(this.#failure));
+    if (this.#failure === undefined) return false;
+    return isBuilding(this.#failure) || (this.#attempt !== undefined && !this.#isInRule());
   }
 
   /** Lets the commands that are called from now on join an attempt. */
@@ -126,9 +132,17 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     partition?: string,
   ): Result {
     const sources = createFixedSources(this.#group.time, this);
-    return runInRealm(findRealm(machine.instance), sources, () =>
-      this.#enter('access rule', machine, ({ instance }) => decide(instance), partition),
+    const earlierFailure = this.#failure;
+    const verdict = runInRealm(findRealm(machine.instance), sources, () =>
+      new QueryCaller(this.principal).run(() =>
+        this.#enter('access rule', machine, ({ instance }) => decide(instance), partition),
+      ),
     );
+    // The rule cannot decide yet, even if it has caught this error.
+    if (isBuilding(this.#failure)) throw this.#failure;
+    // Any other error of the rule's own calls has become a part of its verdict.
+    this.#failure = earlierFailure;
+    return verdict;
   }
 
   /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities in the cache. */
@@ -216,13 +230,12 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   }
 
   #invoke(bound: BoundOperation, key: string, args: readonly unknown[], isGuarded: boolean): unknown {
-    const { codec, features } = this.#group;
+    const { codec } = this.#group;
     const { operation } = bound;
     const isCommand = operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
     const machine = known?.command.machine ?? this.#wake(bound, key);
-    const user = this.#findGuardedUser(isGuarded, getAccess(machine));
-    if (user) features.guard?.checkDelegated(machine, operation, user, this);
+    if (isGuarded) this.#checkAccess({ machine, key, method: operation, nested: operation });
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
     const run = (self: RegisteredMachine): unknown =>
       this.runMethod(() => copyValue(codec, bound.invoke(self, args)));
@@ -236,13 +249,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
-  /** Returns the user whose access to the receiver must be checked, or `undefined` if the call needs no check. */
-  #findGuardedUser(isGuarded: boolean, access: unknown): Principal | undefined {
-    const { caller, principal } = this.#root;
-    if (!isGuarded || access === 'everybody' || this.#isInRule()) return undefined;
+  /** A rule reads without checks, because rules that depend on each other would never end. */
+  #checkAccess(request: AccessRequest): void {
+    const { guard } = this.#group.features;
+    const { caller } = this.#root;
+    if (!guard || guard.admitsEverybody(request) || this.#isInRule()) return;
     // Also for a trusted caller, whose result must not be shared with users.
     if (caller) caller.wasRead = true;
-    return principal?.roles.some(isTrusted) ? undefined : principal;
+    guard.check(request, this);
   }
 
   #isInRule(): boolean {
@@ -355,10 +369,10 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   /** The index shows the commands that have returned within this attempt. Running ones still have their old entries. */
   #openIndex(bound: BoundOperation, range: IndexRange, isGuarded: boolean) {
     const { indexes } = this.#group;
-    const { id } = bound.machine;
+    const { machine, operation } = bound;
+    const { id } = machine;
     assertReachesIndex(this.#frame, bound, range.prefix);
-    const user = this.#findGuardedUser(isGuarded, indexes.getAccess(bound));
-    if (user) indexes.checkAccess(bound.machine, bound.name, range, user, this);
+    if (isGuarded) this.#checkAccess({ machine, method: bound.own, range, nested: operation });
     const pending: PendingEntries[] = [];
     for (const change of this.#attempt?.changes ?? []) {
       const isVisible = change.command.machine.id === id && !this.#isRunning(change);
@@ -367,9 +381,6 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     return indexes.machines.get(id)!.open(bound.name, bound.where, pending);
   }
 }
-
-const getAccess = ({ instance }: RegisteredMachine): unknown =>
-  (instance.constructor as typeof StateMachine).access;
 
 const isSameInstance = (
   instance: RegisteredMachine,

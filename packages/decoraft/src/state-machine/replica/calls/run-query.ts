@@ -95,7 +95,7 @@ export class QueryRunner {
       if (isGuarded && principal) {
         const machine = instances.read(key);
         this.withRules({ machine, isLogged: false, principal }, (rules) =>
-          features.guard?.checkDelegated(machine, operation, principal, rules),
+          features.guard?.check({ machine, key, method: operation }, rules),
         );
       }
       return this.#runMethod(bound, bound.readNew(args), principal);
@@ -121,7 +121,7 @@ export class QueryRunner {
     args: readonly unknown[],
     principal: Principal | undefined,
   ): () => PartPage {
-    const { calls, indexes, machines } = this.#options;
+    const { calls, features, indexes, machines } = this.#options;
     const { machine: active, name, where } = bound;
     const range = args[0] as IndexRange;
     const own = indexes.machines.get(active.id)!;
@@ -130,12 +130,15 @@ export class QueryRunner {
     if (redirect) return () => redirect;
     const rule = { machine: active, method: `the access rule of ${where}`, principal };
     // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
-    for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : [])
+    for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : []) {
+      const method = machine.operations.get(bound.operation.id);
+      if (!method || !isIndex(method)) continue;
       calls.runLocal(rule, () =>
         this.withRules({ machine, isLogged: false, principal }, (rules) =>
-          indexes.checkAccess(machine, name, range, principal!, rules),
+          features.guard?.check({ machine, method, range }, rules),
         ),
       );
+    }
     const index = own.open(name, where);
     return () => index.readPages(range)[0]!;
   }

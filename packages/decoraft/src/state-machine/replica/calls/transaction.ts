@@ -243,9 +243,9 @@ export class Transaction implements VerifiedTransaction {
     if (!guard || !principal) return;
     const { machine } = this;
     const { name } = this.invocation.method;
-    const rules = this.#nested!;
-    if (cause === 'client' && machine.key !== undefined) guard.checkCommand(machine, name, principal, rules);
-    if (message?.isGuarded) guard.checkDelegated(machine, { kind: 'cmd', name }, principal, rules);
+    const request = { machine, key: machine.key, method: { kind: 'cmd', name } } as const;
+    if (cause === 'client') guard.checkAdmitted(request, this.#nested!);
+    if (message?.isGuarded) guard.check(request, this.#nested!);
   }
 
   /** Runs the method, and runs it again if an undo log cannot record it. If this throws, the fields are as before. */

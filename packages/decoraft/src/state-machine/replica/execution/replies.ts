@@ -15,7 +15,7 @@ export function checkReplySize(bytes: Uint8Array, what: string, semantics: Seman
   throw new DecoraftError('InvalidArgument', message);
 }
 
-/** The refusal of a guarded message by a class that admits no user at all. Its sender has made a mistake. */
+/** The refusal of a receiver that admits no user at all. The code that calls it has a mistake. */
 export class AccessUndeclared extends DecoraftError {}
 
 /** Whether a command has failed because its code, or its access rule, has decided so. */

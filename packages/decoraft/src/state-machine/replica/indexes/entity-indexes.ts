@@ -8,24 +8,14 @@
  *
  * - `read-entry.ts` runs an index method. `index-rows.ts` sorts the entries, and reads pages.
  * - `index-id.ts` names an index. `state/index-keys.ts` has the rules that the indexes of tables share.
- * - `machine-indexes.ts` connects them to the entities, and checks unique keys. `access.ts` decides which users may list a range.
+ * - `machine-indexes.ts` connects them to the entities, and checks unique keys.
  * - `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
  */
-import { DecoraftError, type Principal } from '../../../base/index.js';
-import {
-  findIndexPartition,
-  hasPartitions,
-  type IndexRange,
-  isIndex,
-  type MachineId,
-} from '../../../protocol/index.js';
-import type { BoundOperation } from '../registry/operation.js';
+import { DecoraftError } from '../../../base/index.js';
+import { hasPartitions, isIndex, type MachineId } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
-import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
-import { findIndexTag } from '../../api/decorators.js';
-import type { RuleRunner } from '../registry/seams.js';
 
 const MAX_NAMED_KEYS = 20;
 
@@ -58,23 +48,6 @@ export class EntityIndexes {
     const indexes = new MachineIndexes(this.#core, machine);
     this.machines.set(machine, indexes);
     return indexes;
-  }
-
-  /** Returns `IndexOptions.access`. */
-  getAccess({ machine, name }: BoundOperation): unknown {
-    return findIndexTag(machine.instance, name)?.access;
-  }
-
-  /** Must be a part of a call. @throws DecoraftError `PermissionDenied` */
-  checkAccess(
-    machine: RegisteredMachine,
-    index: string,
-    range: IndexRange,
-    caller: Principal,
-    rules: RuleRunner,
-  ): void {
-    const partition = findIndexPartition(machine.table, index, range.prefix);
-    rules.runRule(machine, () => assertMayList(machine, index, range, caller), partition);
   }
 
   getStatus(maxFailed: number): readonly IndexStatus[] {

@@ -6,6 +6,7 @@ import type { CheckAccess, Ledger, Principal, RowKey } from '../../../base/index
 import type {
   Call,
   ChildGroup,
+  IndexRange,
   MachineId,
   Operation,
   Outcome,
@@ -185,6 +186,8 @@ const OWNS_EVERYTHING: Ownership = {
 
 /** Runs access rules as a part of one call. */
 export interface RuleRunner {
+  /** The caller on whom the rules decide. Every query that a rule calls sees it too. */
+  readonly principal: Principal | undefined;
   /**
    * Calls `decide` with the realm and the tables of an instance, and lets it read other entities.
    *
@@ -197,19 +200,29 @@ export interface RuleRunner {
   ): Result;
 }
 
-/** Decides which callers may use the instance of a key. Its checks throw `PermissionDenied`. */
+/** The use of a method, an event or an index. */
+export interface AccessRequest {
+  /** The entity, if a rule may read its state. Otherwise its class is enough. */
+  readonly machine: RegisteredMachine;
+  /** Absent for an index, a single machine, and the events of all keys. */
+  readonly key?: string | undefined;
+  readonly method: Pick<Operation, 'kind' | 'name'>;
+  /** Set for an index. */
+  readonly range?: IndexRange;
+  /** Set for a call with `ref`, whose roles no node has checked at its arrival. */
+  readonly nested?: Operation;
+}
+
+/** Decides which callers may use an entity or an index. Its checks throw `PermissionDenied`. */
 export interface Guard {
   /** Checks a call whose roles have matched, as far as the state of this node allows. Runs outside of the log. */
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void;
-  /** Checks the command of a client just before it runs. */
-  checkCommand(instance: RegisteredMachine, name: string, caller: Principal, rules: RuleRunner): void;
-  /** Checks a call that the group makes for a user. No roles have been checked, and it may be internal. */
-  checkDelegated(
-    instance: RegisteredMachine,
-    method: Pick<Operation, 'kind' | 'name'>,
-    user: Principal,
-    rules: RuleRunner,
-  ): void;
+  /** Checks a request of the principal of `rules`, just before it runs. Does nothing without a principal. */
+  check(request: AccessRequest, rules: RuleRunner): void;
+  /** Like {@link check}, for the command of a client, which has passed {@link admit}. */
+  checkAdmitted(request: AccessRequest, rules: RuleRunner): void;
+  /** Whether {@link check} passes for every principal, so that callers may share a result. */
+  admitsEverybody(request: AccessRequest): boolean;
   /** Checks a subscription just before it begins. */
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
   /** Whether a change of the instance may end subscriptions. */

@@ -1,0 +1,119 @@
+/**
+ * # The verdict
+ *
+ * Decides whether a caller may use a method, an event or an index. No other file interprets `access` or runs a rule.
+ * Direct calls, HTTP, live queries, subscriptions, `ref` and the steps of workflows only differ in when they need it.
+ */
+import {
+  copyPrincipal,
+  EVERY_USER,
+  findMissingRole,
+  forbidContext,
+  isTrusted,
+  type KeyPart,
+  type Principal,
+} from '../../../base/index.js';
+import { findIndexPartition, type Operation } from '../../../protocol/index.js';
+import { findIndexTag } from '../../api/decorators.js';
+import type { StateMachine } from '../../api/machine.js';
+import type { AccessRequest, RuleRunner } from '../../replica/registry/seams.js';
+import { reportBug } from '../../state/bugs.js';
+import { getAccess } from './declaration.js';
+
+export interface Refusal {
+  readonly reason: string;
+  /** Whether no user at all could make the call, because a declaration is missing. */
+  readonly isUndeclared?: boolean;
+}
+
+/**
+ * Returns `undefined` if the caller is admitted.
+ *
+ * @throws DecoraftError `Unavailable` if a rule reads an index that is being built.
+ */
+export function findRefusal(request: AccessRequest, rules: RuleRunner): Refusal | undefined {
+  const { key, nested, range } = request;
+  // The principal of a timer may act under another name than the one that pays.
+  const caller = copyPrincipal(rules.principal!);
+  const isUser = !caller.roles.some(isTrusted);
+  const access = findAccess(request);
+  if (isUser && !access) return { reason: range ? CLOSED_INDEX : CLOSED_CLASS, isUndeclared: true };
+  const roleRefusal = nested && findRoleRefusal(request, nested, caller);
+  if (roleRefusal || !isUser || access === 'everybody') return roleRefusal;
+  if (!range && key === undefined) return { reason: 'the events of all keys need the role decoraft:backend' };
+  if (typeof access === 'function') return runRule(request, access, caller, rules);
+  const owner = range ? getPrefix(request)[0] : key;
+  if (owner === caller.id) return undefined;
+  return {
+    reason: range
+      ? 'the prefix must begin with the ID of the user'
+      : 'only its owner may; use the ID of the user as the key',
+  };
+}
+
+/** Whether {@link findRefusal} admits every caller. */
+export function admitsEverybody(request: AccessRequest): boolean {
+  const { machine, nested } = request;
+  const needsRole = nested !== undefined && !machine.roles.get(nested.id)?.includes(EVERY_USER);
+  return !needsRole && findAccess(request) === 'everybody';
+}
+
+const CLOSED_CLASS =
+  'its active class admits no users; declare `access` in that class, or call it with this.asSystem in a workflow, and with ref.asSystem elsewhere';
+const CLOSED_INDEX =
+  "the index admits no users, whatever its roles; add access: 'owner', a rule, or access: 'everybody' to @index";
+
+function findAccess({ machine: { instance }, method, range }: AccessRequest) {
+  return range ? findIndexTag(instance, method.name)?.access : getAccess(instance);
+}
+
+/** The prefix alone decides on an index, because no other option of a range can widen it. */
+function getPrefix({ range }: AccessRequest): readonly KeyPart[] {
+  return [range?.prefix ?? []].flat();
+}
+
+/**
+ * Only uses the roles that the class declares, because all replicas must agree. A node does not start if its options
+ * would give a user another verdict: see `checkLinkedRoles`.
+ */
+function findRoleRefusal(
+  { machine }: AccessRequest,
+  operation: Operation,
+  caller: Principal,
+): Refusal | undefined {
+  const roles = machine.roles.get(operation.id);
+  if (roles) {
+    const reason = findMissingRole(caller, roles);
+    return reason === undefined ? undefined : { reason };
+  }
+  if (operation.internal || caller.roles.some(isTrusted)) return undefined;
+  const reason = "it declares no roles; add roles: ['*'] to admit every user, or call it with ref.asSystem";
+  return { reason, isUndeclared: true };
+}
+
+function runRule(
+  request: AccessRequest,
+  rule: (...args: never[]) => boolean,
+  caller: Principal,
+  rules: RuleRunner,
+): Refusal | undefined {
+  const { key, machine, method, range } = request;
+  const subject = `the access rule of ${range ? 'the index' : 'its class'}`;
+  const decide = (state: StateMachine): Refusal | undefined => {
+    const args = range
+      ? [caller, getPrefix(request)]
+      : [caller, key, state, { kind: method.kind, method: method.name }];
+    try {
+      const verdict: unknown = forbidContext('access', () =>
+        Reflect.apply(rule, machine.instance.constructor, args),
+      );
+      return verdict === true ? undefined : { reason: `${subject} has refused it` };
+    } catch (thrown) {
+      reportBug(machine, range ? method.name : 'access', thrown);
+      // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
+      return { reason: `${subject} has thrown; make it return true or false` };
+    }
+  };
+  const partition = range && findIndexPartition(machine.table, method.name, range.prefix);
+  return rules.runRule(machine, decide, partition);
+}
