@@ -159,8 +159,6 @@ export interface ServiceUse {
 
 export interface ServiceModel extends DecoratedClass {
   readonly kind: 'service';
-  /** Members decorated with @derived, which has no meaning in a service. */
-  readonly derived: readonly { readonly name: string; readonly position: Position }[];
 }
 
 /** The modules that generated code imports: specifiers of packages, or absolute paths of sources. */
@@ -193,15 +191,12 @@ export interface LiteralModel {
 export interface StateModel {
   /** Hooks that the class defines or inherits. */
   readonly hooks: ReadonlyMap<HookName, HookModel>;
-  /** The result of its own `snapshot()`; for a generator, an array of the chunks. */
-  readonly snapshot: TypeModel | undefined;
   /** All instance fields except events: own ones, then inherited ones. */
   readonly fields: readonly FieldModel[];
-  /** Members decorated with @derived that are not instance fields, or are also operations. */
-  readonly strayDerived: readonly StrayDerivedModel[];
+  readonly customStorage: readonly CustomStorageModel[];
 }
 
-export type HookName = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'beforeErasure';
+export type HookName = 'sessionEnded' | 'beforeErasure';
 
 export interface HookModel {
   readonly position: Position;
@@ -221,7 +216,6 @@ export interface FieldModel {
   readonly isDeclared: boolean;
   /** `#name` or `accessor name`: snapshots cannot read it. */
   readonly isHidden: boolean;
-  readonly isDerived: boolean;
   /** The first value found in its type that snapshots cannot contain. */
   readonly fault: StateFaultModel | undefined;
   /** Set if the field is a table that is declared in a way that cannot work. */
@@ -229,7 +223,7 @@ export interface FieldModel {
   readonly isTable?: true;
 }
 
-export type TableFault = 'no-call' | 'no-state' | 'uses-this' | 'unreadable';
+export type TableFault = 'no-call' | 'uses-this' | 'unreadable';
 
 export type StateFault = 'function' | 'symbol' | 'class' | 'promise' | 'library' | 'symbol-name';
 
@@ -241,11 +235,11 @@ export interface StateFaultModel {
   readonly steps: string;
 }
 
-export interface StrayDerivedModel {
+/** A member that tries to decide how the state is stored: a `@derived` field, or a hook such as `snapshot()`. */
+export interface CustomStorageModel {
+  readonly kind: 'derived' | 'hook';
   readonly name: string;
   readonly position: Position;
-  /** Its other role: an operation, or not a field. */
-  readonly is: DecoratorName | 'no-field';
 }
 
 /** Classes that passed the checks. */

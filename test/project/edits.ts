@@ -124,12 +124,6 @@ export const EDITS: readonly Edit[] = [
   released('the delay of a timer', 30, ['5000', '2500']),
   released('a new hook', 30, add("override sessionEnded(): void { this.motto += '!'; }")),
   released(
-    'a derived field',
-    36,
-    add('@derived private rate = 0; override restored(): void { this.rate = 6; }'),
-    ['+ FEE', '+ FEE + this.rate'],
-  ),
-  released(
     'another unit in a field',
     30,
     ['+= amount', '+= 100 * amount'],

@@ -2,7 +2,7 @@
 export const CHARGE = 30;
 
 export const SHOP = {
-  'shop.machine.ts': `import { cmd, derived, event, field, qry, sub } from 'decoraft';
+  'shop.machine.ts': `import { cmd, event, field, qry, sub } from 'decoraft';
 import { shipping } from 'shipping';
 import { Till } from './till.js';
 import { getPrice } from './prices.js';

@@ -14,15 +14,15 @@ export const Listing: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '08059b2269d0',
+    id: 'e37bdf73c003',
     release: 1,
     fingerprint: {
       'command publish': '24d20a1a72ba',
       'command setPrice': 'ee9b00cbd2ce',
       'field offer': '6fd9b9d06a5d',
       hooks: 'd08928d98354',
-      'index byCategory': 'd386e3ec3579',
-      'index bySeller': 'ae95abfe671c',
+      'index byCategory': '6ecd310ff1c5',
+      'index bySeller': 'bc450b62ca5c',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'b1cdfbdd536a',
+    id: 'bc2d4fd81c60',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
       'command start': '373958ea1966',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

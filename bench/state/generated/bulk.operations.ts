@@ -6,7 +6,7 @@ import { TABLE } from './bulk.table.js';
 
 export const Bulk: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '3dc896ad9bdb',
+    id: 'a77a7b8ddd85',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Bulk: typeof Source = defineOperations(Source, TABLE, {
       'command start': '7a5d197cc119',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

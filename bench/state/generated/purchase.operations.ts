@@ -12,14 +12,14 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '81067cb326fa',
+    id: 'c59cd4814103',
     release: 1,
     fingerprint: {
       'command set': '0e46fca94762',
       'field number': '731e8a229f21',
       'field status': 'cb6adb48465f',
       hooks: 'd08928d98354',
-      'index byStatus': '6bcaf75f194b',
+      'index byStatus': '5922cd486271',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './reminder.table.js';
 
 export const Reminder: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '420888b52a67',
+    id: '60137e41050c',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Reminder: typeof Source = defineOperations(Source, TABLE, {
       'command start': '3ace64c3b915',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

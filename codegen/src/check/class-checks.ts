@@ -10,7 +10,6 @@ import {
   type MachineModel,
   type MemberModel,
   type NamedMachine,
-  type ServiceModel,
 } from '../model.js';
 import { type Finding, type Position, PROBLEM_CODES } from '../problem.js';
 import { checkDeferredCommands } from './access-checks.js';
@@ -58,7 +57,6 @@ function checkClass(model: ClassModel): readonly Finding[] {
     ...model.members.flatMap((member) => checkMember(model, member)),
     ...checkIds(model),
     ...(model.kind === 'machine' && model.extendsBase ? checkState(model) : []),
-    ...(model.kind === 'service' ? checkDerived(model) : []),
     ...types.problems,
     ...checkSecrets(model),
     ...(model.kind === 'machine' ? [...checkSchedules(model), ...checkEvolution(model)] : []),
@@ -154,16 +152,6 @@ function describeBaseFault({
     remedy:
       'Override these members: operations with their decorator, others without one. Or publish the package with its sources.',
   };
-}
-
-function checkDerived({ derived, name }: ServiceModel): readonly Finding[] {
-  return derived.map((member) => ({
-    code: 'decorator-misplaced',
-    position: member.position,
-    subject: `${name ?? ''}.${member.name}`,
-    message: 'is decorated with @derived, but a service has no snapshots',
-    remedy: 'Remove the decorator.',
-  }));
 }
 
 /** Logs and calls identify operations by ID, not by name. */

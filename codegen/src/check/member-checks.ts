@@ -44,8 +44,6 @@ const SERVICE_CLIENT_MEMBERS: ReadonlySet<string> = new Set([
 
 const SERVICE_MEMBERS: ReadonlySet<string> = new Set(['methods', 'context', 'ignoresContext']);
 
-const SNAPSHOT_HOOKS: ReadonlySet<string> = new Set(['snapshot', 'restore', 'restored']);
-
 /** Protected members of `StateMachine`: subclasses cannot redefine them. */
 const MACHINE_MEMBERS: ReadonlySet<string> = new Set([
   'context',
@@ -78,7 +76,6 @@ function getReservedReason(kind: ClassModel['kind'], name: string): string | und
 function getMachineReason(name: string): string | undefined {
   if (CLIENT_MEMBERS.has(name)) return 'every generated client has a member with this name';
   if (name === 'then') return '`await` would treat the client as a promise';
-  if (SNAPSHOT_HOOKS.has(name)) return 'it is a hook for snapshots';
   if (name === 'migrate') return 'it is a hook for migrations';
   if (name === 'beforeErasure') return 'it is a hook for erasures';
   if (name === 'sessionEnded') return 'it is a hook for ended sessions';

@@ -135,9 +135,7 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
   },
   order: {
     describe: 'has an order that may differ between replicas',
-    remedy: forAllRoles(
-      'Return a negative number, 0 or a positive number from a comparator. Sort the entries of a @derived collection.',
-    ),
+    remedy: forAllRoles('Return a negative number, 0 or a positive number from a comparator.'),
   },
   float: {
     describe: 'returns an approximation that differs between JavaScript engines',

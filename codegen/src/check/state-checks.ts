@@ -1,8 +1,7 @@
 import type {
+  CustomStorageModel,
   DecoratorModel,
   FieldModel,
-  HookModel,
-  HookName,
   MachineModel,
   MemberModel,
   OptionModel,
@@ -14,118 +13,56 @@ import type { Finding, ProblemCode } from '../problem.js';
 
 type Message = Pick<Finding, 'code' | 'message' | 'remedy'>;
 
-/** Finds state that snapshots cannot contain, and derived state that is not rebuilt. */
-export function checkState(machine: MachineModel): readonly Finding[] {
-  const { state } = machine;
-  const name = machine.name ?? '';
-  const strayDerived = state.strayDerived.map(({ is, name: member, position }) => ({
-    subject: `${name}.${member}`,
-    position,
-    ...(is === 'no-field' ? NOT_A_FIELD : describeDerivedOperation(is)),
-  }));
-  // A class with its own snapshot() and restore() may store any values in its visible fields.
-  const hasOwnSnapshot = state.hooks.has('snapshot') && state.hooks.has('restore');
-  const fields = state.fields
-    .filter(({ isHidden, isTable }) => isHidden || isTable || !hasOwnSnapshot)
-    .flatMap((field) => checkField(name, field, state));
-  return [...strayDerived, ...fields, ...checkPair(name, state), ...checkHookForms(name, state)];
-}
-
-function checkPair(machine: string, { hooks }: StateModel): readonly Finding[] {
-  const snapshot = hooks.get('snapshot');
-  const restore = hooks.get('restore');
-  const only = snapshot && restore ? undefined : (snapshot ?? restore);
-  if (!only) return [];
-  const [has, lacks] = snapshot ? ['snapshot', 'restore'] : ['restore', 'snapshot'];
+/** Finds state that snapshots cannot contain, and hooks that cannot work. */
+export function checkState({ name = '', state }: MachineModel): readonly Finding[] {
   return [
-    {
-      code: 'snapshot-unpaired',
-      position: only.position,
-      subject: `${machine}.${has}`,
-      message: `is defined without ${lacks}()`,
-      remedy:
-        'Define both: restore() receives the result of snapshot(). To rebuild derived fields only, use restored().',
-    },
+    ...state.customStorage.map((member) => describeCustomStorage(name, member)),
+    ...state.fields.flatMap((field) => checkField(name, field)),
+    ...checkHookForms(name, state),
   ];
 }
 
-const HOOK_FORMS: Readonly<Record<HookName, (hook: HookModel) => Omit<Message, 'code'> | undefined>> = {
-  snapshot: ({ isAsync }) =>
-    isAsync
-      ? {
-          message: 'is asynchronous, but the state may change before it finishes',
-          remedy: 'Return the state, or yield it in chunks: `*snapshot()`.',
-        }
-      : undefined,
-  restore: ({ isAsync, isGenerator }) =>
-    isAsync || isGenerator
-      ? {
-          message: 'must finish before it returns',
-          remedy: 'Remove `async` and `*`, and read chunks with `for … of`.',
-        }
-      : undefined,
-  restored: ({ isAsync, isGenerator }) =>
-    isAsync || isGenerator
-      ? {
-          message: 'must finish before it returns',
-          remedy: 'Rebuild the derived fields synchronously.',
-        }
-      : undefined,
-  sessionEnded: checkCommandHook,
-  beforeErasure: checkCommandHook,
-};
+const LOOKUP_REMEDY = 'For large data and lookups, use a table() with indexes, or an @index of entities.';
 
-function checkCommandHook({ isAsync, isGenerator }: HookModel): Omit<Message, 'code'> | undefined {
-  if (!isAsync && !isGenerator) return undefined;
+function describeCustomStorage(machine: string, { kind, name, position }: CustomStorageModel): Finding {
+  const place = { code: 'state-not-plain', subject: `${machine}.${name}`, position } as const;
+  if (kind === 'derived') {
+    const message = 'is decorated with @derived, which Decoraft does not have: every field is stored';
+    return { ...place, message, remedy: `Store the value, or compute it in a getter. ${LOOKUP_REMEDY}` };
+  }
   return {
-    message: 'must finish before it returns: every replica runs it at the same log entry',
-    remedy: 'Change the state synchronously. For asynchronous work, notify a client with an event.',
+    ...place,
+    message: 'looks like a hook, but Decoraft never calls it: snapshots store the fields as they are',
+    remedy: `Remove it, and keep plain data in the fields. ${LOOKUP_REMEDY} If it is a helper, rename it.`,
   };
 }
 
 function checkHookForms(machine: string, { hooks }: StateModel): readonly Finding[] {
-  return [...hooks].flatMap(([name, hook]): readonly Finding[] => {
-    const message = HOOK_FORMS[name](hook);
-    const subject = `${machine}.${name}`;
-    const code = HOOK_FORMS[name] === checkCommandHook ? 'session-hook-form' : 'snapshot-form';
-    return message ? [{ code, position: hook.position, subject, ...message }] : [];
-  });
+  return [...hooks]
+    .filter(([, { isAsync, isGenerator }]) => isAsync || isGenerator)
+    .map(([name, { position }]) => ({
+      code: 'session-hook-form',
+      position,
+      subject: `${machine}.${name}`,
+      message: 'must finish before it returns: every replica runs it at the same log entry',
+      remedy: 'Change the state synchronously. For asynchronous work, notify a client with an event.',
+    }));
 }
 
-const NOT_A_FIELD: Message = {
-  code: 'derived-not-a-field',
-  message: 'is decorated with @derived but is not an instance field',
-  remedy: 'Remove @derived: snapshots contain instance fields only.',
-};
-
-function describeDerivedOperation(operation: string): Message {
-  return {
-    code: 'decorated-twice',
-    message: `is decorated with @derived and with @${operation}`,
-    remedy: 'Keep one: @derived is for fields that are computed from others.',
-  };
-}
-
-function checkField(machine: string, field: FieldModel, state: StateModel): readonly Finding[] {
+function checkField(machine: string, field: FieldModel): readonly Finding[] {
   const { name, position } = field;
-  const message = describeTable(field, state) ?? describeField(field, state);
+  const message = describeTable(field) ?? describeField(field);
   return message ? [{ subject: `${machine}.${name}`, position, ...message }] : [];
 }
 
-function describeTable(field: FieldModel, { hooks }: StateModel): Message | undefined {
-  const isState = !field.isDerived && !field.isHidden && !hooks.has('snapshot');
-  const fault = field.isTable && !isState ? 'no-state' : field.tableFault;
-  return fault && { code: 'table-form', ...TABLE_FAULTS[fault] };
+function describeTable({ tableFault }: FieldModel): Message | undefined {
+  return tableFault && { code: 'table-form', ...TABLE_FAULTS[tableFault] };
 }
 
 const TABLE_FAULTS: Readonly<Record<TableFault, Omit<Message, 'code'>>> = {
   'no-call': {
     message: 'is a table that its declaration does not create',
     remedy: 'Write `private rows = table<Key, Value>();`.',
-  },
-  'no-state': {
-    message: 'is a table, which must be an ordinary field of the state',
-    remedy: 'Use neither `#` nor @derived for it, and no snapshot() in its class.',
   },
   'uses-this': {
     message: 'has an index that uses `this`, but it is only updated when its row changes',
@@ -137,23 +74,12 @@ const TABLE_FAULTS: Readonly<Record<TableFault, Omit<Message, 'code'>>> = {
   },
 };
 
-function describeField(
-  { fault, isDerived, isHidden, name }: FieldModel,
-  { hooks }: StateModel,
-): Message | undefined {
+function describeField({ fault, isHidden, name }: FieldModel): Message | undefined {
   if (isHidden) {
     return {
       code: 'state-private',
       message: 'is private at run time, so neither a snapshot nor a rollback can read it',
       remedy: `Write \`private ${name.replace('#', '')}\`.`,
-    };
-  }
-  if (isDerived) {
-    if (hooks.has('restored')) return undefined;
-    return {
-      code: 'derived-without-restored',
-      message: 'is derived, but the class has no restored() to rebuild it',
-      remedy: 'Write `override restored(): void { … }` that computes it from the other fields.',
     };
   }
   if (!fault) return undefined;
@@ -168,14 +94,11 @@ interface FaultMessage {
   readonly remedy: string;
 }
 
-const DERIVED_REMEDY =
-  'If it is computed from other fields, decorate it with @derived and rebuild it in restored().';
-
 const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   function: {
     code: 'state-function',
     describe: () => 'a function',
-    remedy: `Make it a method of the class. ${DERIVED_REMEDY}`,
+    remedy: 'Make it a method of the class.',
   },
   symbol: {
     code: 'state-symbol',
@@ -190,7 +113,7 @@ const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   class: {
     code: 'state-class',
     describe: (text) => `an instance of class ${text}`,
-    remedy: `Store its data as a plain object, described by an interface. ${DERIVED_REMEDY}`,
+    remedy: 'Store its data as a plain object, described by an interface.',
   },
   promise: {
     code: 'state-promise',
@@ -200,7 +123,7 @@ const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   library: {
     code: 'state-library',
     describe: (text) => `an instance of ${text}`,
-    remedy: `Use primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays or plain objects. ${DERIVED_REMEDY}`,
+    remedy: 'Use primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays or plain objects.',
   },
 };
 

@@ -57,7 +57,7 @@ export function checkWorkflows(classes: readonly ClassModel[]): readonly Finding
 function checkFields({ evolution, name, state }: MachineModel): readonly Finding[] {
   return state.fields.flatMap((field): Finding[] => {
     const place = { subject: `${name}.${field.name}`, position: field.position };
-    if (field.isTable || field.isDerived) return [{ ...FAULTS.member, ...place }];
+    if (field.isTable) return [{ ...FAULTS.member, ...place }];
     if (!Object.values(evolution.renamed).includes(field.name)) return [];
     const message = 'is renamed, but earlier runs would keep writing to the old name';
     const remedy = 'Remove @field, and list the old name in `static override readonly dropped`.';

@@ -5,7 +5,7 @@ import {
   type Notation,
   type Schema,
 } from 'decoraft/internal/protocol';
-import { getReferencedTypes, hasOwnSnapshot, type LockedClass, type LockedField } from '../lock/lock.js';
+import { getReferencedTypes, type LockedClass, type LockedField } from '../lock/lock.js';
 import { type Build, findRelease } from '../releases/plan.js';
 import { relativePath } from './imports.js';
 import { header, quote, wrapLines } from './source-text.js';
@@ -43,9 +43,7 @@ function emitVersion(locked: LockedClass, name: string): readonly string[] {
     rest: (item) => item,
     record: (value) => `{ [key: string]: ${value} }`,
   };
-  const state: Schema = hasOwnSnapshot(locked)
-    ? locked.fields[0]!.schema
-    : { kind: 'object', properties: locked.fields.map(toProperty) };
+  const state: Schema = { kind: 'object', properties: locked.fields.map(toProperty) };
   return [
     '',
     `export type ${name} = ${describeSchema(state, notation)};`,

@@ -15,7 +15,6 @@ import { canRunEntries, listChanges } from '../releases/losses.js';
 import { type Build, listSteps } from '../releases/plan.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
 import {
-  hasOwnSnapshot,
   isLockedMachine,
   isSameShape,
   type Lock,
@@ -316,7 +315,6 @@ const getText = ({ schema }: LockedField, { types }: LockedClass) =>
   schemaText(schema, withOpaqueTypes([schema], types));
 
 function compareFields(before: LockedClass, now: LockedClass): readonly Change[] {
-  if (hasOwnSnapshot(before) !== hasOwnSnapshot(now)) return [];
   return now.fields.flatMap((field) => {
     const was = before.fields.find(({ name }) => name === field.name);
     const subject = `${now.name}.${field.name}`;

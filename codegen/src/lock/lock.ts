@@ -34,7 +34,6 @@ export interface LockedClass {
   readonly version: number;
   /** In source order. */
   readonly operations: readonly LockedOperation[];
-  /** For a class with its own `snapshot()`, only {@link OWN_SNAPSHOT}. */
   readonly fields: readonly LockedField[];
   /** Named types that the schemas refer to. */
   readonly types: Readonly<Record<string, Schema>>;
@@ -90,10 +89,6 @@ export interface LockedOperation {
   /** Known former names, oldest first. */
   readonly names: readonly string[];
 }
-
-export const OWN_SNAPSHOT = 'snapshot()';
-
-export const hasOwnSnapshot = ({ fields }: LockedClass): boolean => fields[0]?.name === OWN_SNAPSHOT;
 
 export interface LockedField {
   readonly name: string;

@@ -4,13 +4,13 @@ import { Schemas } from '../schemas.js';
 import type { NamedMachine } from '../model.js';
 import { getTypeName, type TypeModel } from '../type-model.js';
 import { typeText } from './lock-text.js';
-import { getReferencedTypes, type LockedClass, type LockedField, OWN_SNAPSHOT } from './lock.js';
+import { getReferencedTypes, type LockedClass, type LockedField } from './lock.js';
 
-/** Returns `undefined` if the class has its own `snapshot()`, or no fields. */
+/** Returns `undefined` if the class has no fields. */
 export function createStateTypes(model: NamedMachine): StateTypes | undefined {
   const schemas = new Schemas(model.definitions, createOpaqueSchema);
   const fields = getFields(model, schemas);
-  return fields.length > 0 && !model.state.snapshot ? toStateTypes(fields, schemas.types()) : undefined;
+  return fields.length > 0 ? toStateTypes(fields, schemas.types()) : undefined;
 }
 
 export function toStateTypes(fields: readonly LockedField[], types: LockedClass['types']): StateTypes {
@@ -24,7 +24,6 @@ export function toStateTypes(fields: readonly LockedField[], types: LockedClass[
 }
 
 export function getFields({ state }: NamedMachine, schemas: Schemas): readonly LockedField[] {
-  if (state.snapshot) return [{ name: OWN_SNAPSHOT, schema: schemas.of(state.snapshot) }];
   return state.fields.flatMap(({ name, type }) => (type ? [{ name, schema: schemas.of(type) }] : []));
 }
 

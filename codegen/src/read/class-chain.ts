@@ -124,14 +124,7 @@ export function getMemberName(node: ClassMemberTypes): string {
 }
 
 /** Hooks that Decoraft calls. They are never operations. */
-export const HOOKS: ReadonlySet<string> = new Set([
-  'migrate',
-  'restore',
-  'restored',
-  'sessionEnded',
-  'beforeErasure',
-  'snapshot',
-]);
+export const HOOKS: ReadonlySet<string> = new Set(['migrate', 'sessionEnded', 'beforeErasure']);
 
 /** Returns why a base class could not be read completely, for the nearest one concerned. */
 export function readBaseFault(

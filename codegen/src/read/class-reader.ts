@@ -95,9 +95,8 @@ export class ClassReader {
         : publicMembers.map(readMember),
       definitions: types.definitions,
     };
-    if (kind === 'service') return { kind, ...model, derived: this.#state.readDerived(chain) };
+    if (kind === 'service') return { kind, ...model };
     const state = this.#state.read(declaration, chain, types);
-    const derived = new Set(state.fields.filter(({ isDerived }) => isDerived).map((field) => field.name));
     return {
       kind,
       ...model,
@@ -108,7 +107,7 @@ export class ClassReader {
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
       evolution: readEvolution(chain, this.#imports, this.#locate),
       code: chain.base ? this.#fingerprints.read(chain, { ...model, state }) : NO_CODE,
-      ...(chain.base ? this.#purity.read(declaration, chain, publicMembers, derived) : PURE),
+      ...(chain.base ? this.#purity.read(declaration, chain, publicMembers) : PURE),
     };
   }
 
@@ -138,7 +137,7 @@ export class ClassReader {
           members: [],
           definitions: new Map(),
         };
-        if (base === 'RpcService') return [{ kind: 'service', ...model, derived: [] }];
+        if (base === 'RpcService') return [{ kind: 'service', ...model }];
         return [
           {
             kind: 'machine',

@@ -2,7 +2,6 @@ import {
   type CallExpression,
   type ClassDeclaration,
   type ClassMemberTypes,
-  type Decorator,
   type MethodDeclaration,
   Node,
   type ParameterDeclaration,
@@ -10,15 +9,13 @@ import {
   ts,
 } from 'ts-morph';
 import type {
-  DecoratorName,
+  CustomStorageModel,
   FieldModel,
   HookModel,
   HookName,
   LiteralModel,
   ScheduleModel,
-  ServiceModel,
   StateModel,
-  StrayDerivedModel,
 } from '../model.js';
 import { createUnion, type TypeModel, UNDEFINED } from '../type-model.js';
 import {
@@ -36,23 +33,18 @@ import type { TypeContext } from './types/context.js';
 
 export const NO_STATE: StateModel = {
   hooks: new Map(),
-  snapshot: undefined,
   fields: [],
-  strayDerived: [],
+  customStorage: [],
 };
 
-const HOOKS: ReadonlySet<string> = new Set<HookName>([
-  'snapshot',
-  'restore',
-  'restored',
-  'sessionEnded',
-  'beforeErasure',
-]);
+const HOOKS: ReadonlySet<string> = new Set<HookName>(['sessionEnded', 'beforeErasure']);
+
+/** Other Raft libraries call such methods. */
+const SNAPSHOT_HOOKS: ReadonlySet<string> = new Set(['snapshot', 'restore', 'restored']);
 
 interface Owner {
   readonly machine: ClassDeclaration;
   readonly types: TypeContext;
-  readonly derived: ReadonlySet<string>;
 }
 
 type FieldNode = PropertyDeclaration | ParameterDeclaration;
@@ -72,27 +64,19 @@ export class StateReader {
   read(machine: ClassDeclaration, { classes }: ClassChain, types: TypeContext): StateModel {
     const fields = new Map<string, FieldModel>();
     const members = classes.flatMap((declaration) => declaration.getMembers());
-    const derived = new Set(members.filter((node) => this.#findDerivedDecorator(node)).map(getMemberName));
+    const customStorage = this.#readCustomStorage(members);
+    // Some of Decoraft's own machines run without rollback, and keep indexes in `#` fields.
+    const mayHideFields = machine.getStaticProperty('$withoutRollback') !== undefined;
     for (const [node, key] of getFields(classes)) {
+      if (mayHideFields && key.startsWith('#')) continue;
       if (fields.has(key) || (Node.isPropertyDeclaration(node) && this.#isOperation(node))) continue;
-      fields.set(key, this.#readField(node, { machine, types, derived }));
+      fields.set(key, this.#readField(node, { machine, types }));
     }
     return {
       hooks: this.#readHooks(members),
-      snapshot: readSnapshotType(findMethod(members, 'snapshot'), types),
       fields: [...fields.values()],
-      strayDerived: members.flatMap((node) => this.#readStray(node)),
+      customStorage,
     };
-  }
-
-  /** Returns members of a service that are decorated with @derived. */
-  readDerived({ classes }: ClassChain): ServiceModel['derived'] {
-    return classes
-      .flatMap((declaration) => declaration.getMembers())
-      .flatMap((node) => {
-        const decorator = this.#findDerivedDecorator(node);
-        return decorator ? [{ name: getMemberName(node), position: this.#locate(decorator) }] : [];
-      });
   }
 
   /** Returns the nearest definition of each hook. */
@@ -113,14 +97,13 @@ export class StateReader {
     );
   }
 
-  #readField(node: FieldNode, { derived, machine, types }: Owner): FieldModel {
+  #readField(node: FieldNode, { machine, types }: Owner): FieldModel {
     const nameNode = node.getNameNode();
     const name = Node.isPropertyDeclaration(node) ? getMemberName(node) : node.getName();
     const isAccessor = Node.isPropertyDeclaration(node) && node.hasAccessorKeyword();
     const isHidden = name.startsWith('#') || isAccessor;
-    const isDerived = derived.has(name);
     const isDeclared = Node.isPropertyDeclaration(node) && node.hasDeclareKeyword();
-    const field = { name, position: this.#locate(nameNode), isDeclared, isHidden, isDerived };
+    const field = { name, position: this.#locate(nameNode), isDeclared, isHidden };
     const call = node
       .asKind(ts.SyntaxKind.PropertyDeclaration)
       ?.getInitializerIfKind(ts.SyntaxKind.CallExpression);
@@ -135,7 +118,7 @@ export class StateReader {
     return {
       ...field,
       ...(this.#imports.isTable(node.getType()) && { tableFault: 'no-call' }),
-      type: isHidden || isDerived ? undefined : readFieldType(node, name, machine, types),
+      type: isHidden ? undefined : readFieldType(node, name, machine, types),
       fault: isHidden ? undefined : this.#findFault(node, name, machine, types),
     };
   }
@@ -158,22 +141,26 @@ export class StateReader {
     return findNonData(type, types, 'all');
   }
 
-  #findDerivedDecorator(node: ClassMemberTypes): Decorator | undefined {
-    const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
-    return decorators.find((decorator) => {
-      const expression = decorator.getCallExpression()?.getExpression() ?? decorator.getExpression();
-      return this.#imports.findName(expression) === 'derived';
+  #readCustomStorage(members: readonly ClassMemberTypes[]): readonly CustomStorageModel[] {
+    const operations = members
+      .filter((node) => this.#members.getDecorators(node).length > 0)
+      .map(getMemberName);
+    return members.flatMap((node): readonly CustomStorageModel[] => {
+      const name = getMemberName(node);
+      if (this.#isDerived(node)) return [{ kind: 'derived', name, position: this.#locate(node) }];
+      const looksLikeHook =
+        SNAPSHOT_HOOKS.has(name) && node === findMethod(members, name) && !operations.includes(name);
+      return looksLikeHook ? [{ kind: 'hook', name, position: this.#locate(node) }] : [];
     });
   }
 
-  #readStray(node: ClassMemberTypes): readonly StrayDerivedModel[] {
-    const decorator = this.#findDerivedDecorator(node);
-    if (!decorator) return [];
-    const operation: DecoratorName | undefined = this.#members.getDecorators(node)[0]?.name;
-    const isField = Node.isPropertyDeclaration(node) && !node.isStatic();
-    if (isField && operation === undefined) return [];
-    const position = this.#locate(decorator);
-    return [{ name: getMemberName(node), position, is: operation ?? 'no-field' }];
+  /** Decoraft exports no such decorator, so only the import shows the intention. */
+  #isDerived(node: ClassMemberTypes): boolean {
+    const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
+    return decorators.some((decorator) => {
+      const expression = decorator.getCallExpression()?.getExpression() ?? decorator.getExpression();
+      return this.#imports.findName(expression) === 'derived';
+    });
   }
 }
 
@@ -220,16 +207,6 @@ export function findMethod(
 ): MethodDeclaration | undefined {
   const found = members.filter(Node.isMethodDeclaration);
   return found.find((node) => !node.isStatic() && !node.isAbstract() && getMemberName(node) === name);
-}
-
-function readSnapshotType(node: MethodDeclaration | undefined, types: TypeContext): TypeModel | undefined {
-  if (!node) return undefined;
-  const declared = node.getReturnType();
-  const [chunk] = node.isGenerator() ? declared.getTypeArguments() : [];
-  if (chunk) return { kind: 'array', element: types.read(chunk, undefined), isReadonly: false };
-  const returned =
-    declared.isUnknown() && node.getStatements().findLast(Node.isReturnStatement)?.getExpression();
-  return types.read(returned ? returned.getType() : declared, undefined);
 }
 
 export function readHook(node: MethodDeclaration, locate: Locate): HookModel {

@@ -1,6 +1,6 @@
 import { isWorkflow } from 'decoraft/internal/protocol';
 import { IDENTIFIER } from 'decoraft/internal/base';
-import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
+import type { LockedMachine } from '../lock/lock.js';
 import { parseDeferredCall } from '../model.js';
 import type { Finding } from '../problem.js';
 import { findRenumbered } from './enums.js';
@@ -89,7 +89,6 @@ function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
     },
   );
   if (!steps.some(({ by }) => by)) return losses;
-  if (hasOwnSnapshot(older) || hasOwnSnapshot(build)) return tables.size > 0 ? losses : [];
   // A method that never names a field does not convert it. Earlier methods were checked at their release.
   const isCurrent = steps.length === 1 && steps[0]!.by === 'self';
   return losses.filter(

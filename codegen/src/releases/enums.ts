@@ -1,13 +1,13 @@
 /** A new member in the middle of an enum keeps every stored number valid, but changes what it means. */
 import { carryFields, type Migration } from 'decoraft/internal/protocol';
-import { type LockedMachine, OWN_SNAPSHOT, type StoredEnums } from '../lock/lock.js';
+import type { LockedMachine, StoredEnums } from '../lock/lock.js';
 import type { MachineModel } from '../model.js';
 import { type Definitions, getTypeParts, type TypeModel } from '../type-model.js';
 import type { Loss } from './losses.js';
 
 /** Returns `undefined` if the state has no enum. */
 export function listStoredEnums({ definitions, state }: MachineModel): StoredEnums | undefined {
-  const stored = [...state.fields, { name: OWN_SNAPSHOT, type: state.snapshot }].flatMap(({ name, type }) => {
+  const stored = state.fields.flatMap(({ name, type }) => {
     const members = type ? [...listMembers(type, definitions)] : [];
     return members.length > 0 ? [[name, Object.fromEntries(members)] as const] : [];
   });

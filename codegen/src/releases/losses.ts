@@ -14,14 +14,7 @@ import {
   type Schema,
   TABLE_ROWS,
 } from 'decoraft/internal/protocol';
-import {
-  hasOwnSnapshot,
-  type LockedClass,
-  type LockedMachine,
-  type LockedOperation,
-  OWN_SNAPSHOT,
-  withOpaqueTypes,
-} from '../lock/lock.js';
+import { type LockedClass, type LockedMachine, type LockedOperation, withOpaqueTypes } from '../lock/lock.js';
 import { toStateTypes } from '../lock/state-types.js';
 import type { DeferredCall } from '../model.js';
 
@@ -50,14 +43,6 @@ export function findStateLosses(
   now: LockedClass,
   migrations: readonly FieldChanges[] = [],
 ): readonly Loss[] {
-  if (hasOwnSnapshot(older) !== hasOwnSnapshot(now))
-    return [
-      {
-        code: 'field-changed',
-        name: OWN_SNAPSHOT,
-        detail: `${OWN_SNAPSHOT} was ${hasOwnSnapshot(now) ? 'added' : 'removed'}`,
-      },
-    ];
   const schemas = migrations.reduce(
     carryFields<Schema>,
     Object.fromEntries(older.fields.map(({ name, schema }) => [name, schema])),

@@ -2,7 +2,7 @@
 import { BUNDLE_PART, findChangedParts, INDEX_PART } from 'decoraft/internal/protocol';
 import { relative } from 'node:path/posix';
 import { ts } from 'ts-morph';
-import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
+import type { LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
 import { type GeneratedFile, UserProject } from '../project.js';
 import { hasField } from './migrations.js';
@@ -21,7 +21,7 @@ export function* checkMigrations(build: Build, types: string): Iterable<Finding>
 
 /** Returns the lines of the next migration, as advice. */
 export function describeMigrate(
-  { draft, name, releases, ...build }: Build,
+  { draft, name, releases }: Build,
   types: string,
   field?: string,
   isTable = false,
@@ -29,7 +29,6 @@ export function describeMigrate(
   const version = Math.max(releases.at(-1)?.version ?? 1, draft?.version ?? 1);
   const from = `${name}State${version}`;
   const to = `${name}State${version + 1}`;
-  const result = hasOwnSnapshot({ ...build, name }) ? to : `Partial<${to}>`;
   return [
     '',
     `import type { ${from}, ${to} } from '${types}';`,
@@ -40,7 +39,7 @@ export function describeMigrate(
           '};',
         ]
       : [
-          `override migrate(old: ${from}): ${result} {`,
+          `override migrate(old: ${from}): Partial<${to}> {`,
           `  return ${field ? `{ ${field}: convert(old.${field}) }` : 'convert(old)'};`,
           '}',
         ]),

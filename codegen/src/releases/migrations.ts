@@ -75,10 +75,10 @@ export function findStep(older: LockedMachine, now: CurrentMachine): LockedMigra
 }
 
 function describeMethod(now: CurrentMachine) {
-  const { code, evolution, members, state } = now.model;
+  const { code, evolution, members } = now.model;
   const { reads, writes } = evolution.migrate ?? {};
   // It may change the old values in place.
-  const touches = reads && writes && !state.snapshot ? [...new Set([...reads, ...writes])].toSorted() : ['*'];
+  const touches = reads && writes ? [...new Set([...reads, ...writes])].toSorted() : ['*'];
   return {
     by: 'self',
     method: code.migrate.hash,

@@ -31,7 +31,7 @@ export function misbehave(bug: string): boolean {
   return true;
 }`;
 
-const MACHINES = `import { type AccessRule, cmd, derived, event, index, qry, StateMachine, sub, table, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { type AccessRule, cmd, event, index, qry, StateMachine, sub, table, Workflow, workflow } from 'decoraft';
 import { misbehave } from './misbehave.js';
 
 const schema = {
@@ -77,23 +77,7 @@ export class Cart extends StateMachine {
 export class Hooked extends StateMachine {
   private armed: Record<string, string> = {};
   @cmd arm(place: string, bug: string): void { this.armed[place] = bug; }
-  override snapshot() { return { ...(misbehave(this.armed['snapshot'] ?? '') && this.armed) }; }
-  override restore(armed: Record<string, string>): void {
-    misbehave(armed['restore'] ?? '');
-    this.armed = armed;
-  }
-  override restored(): void { misbehave(this.armed['restored'] ?? ''); }
   override sessionEnded(): void { misbehave(this.armed['sessionEnded'] ?? ''); }
-}
-
-export class Menu extends StateMachine {
-  private prices = [1, 2];
-  @derived private cache: number[] = [];
-  override restored(): void {}
-  @qry read(bug: string): boolean { return this.fill(bug).length > 0; }
-  @cmd count(): number { return this.fill('').length; }
-  // decoraft-allow query-changes-state: a derived cache
-  private fill(bug: string) { if (this.cache.length === 0) for (const price of this.prices) this.cache.push(price) && misbehave(bug); return this.cache; }
 }
 
 export class Till extends StateMachine {

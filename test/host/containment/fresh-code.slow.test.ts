@@ -34,7 +34,7 @@ export class Money { constructor(amount: number); amount: number; round(): numbe
 export const ROUNDED: { '~standard': { version: 1; vendor: string; validate(value: unknown): { value: number } } };`,
 );
 
-const MACHINES = `import { cmd, derived, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { cmd, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
 import { calculate, describe, Money, ROUNDED } from 'money';
 
 export class Bill extends StateMachine {
@@ -43,7 +43,7 @@ export class Bill extends StateMachine {
   @sub onSet = event<() => number>();
   @cmd set(amount: number, depth: number): number {
     calculate(depth);
-    this.keep(this.#round(amount));
+    this.amount = this.#round(amount);
     this.onSet().notify(amount);
     return this.read(0);
   }
@@ -52,27 +52,10 @@ export class Bill extends StateMachine {
   @qry abortQuery(): number { describe(this.notes); return this.read(0); }
   @qry read(depth: number): number {
     calculate(depth);
-    const money = this.getMoney();
+    const money = new Money(this.amount);
     return money instanceof Money ? money.round() : -1;
   }
-  protected keep(amount: number): void { this.amount = amount; }
-  protected getMoney(): Money { return new Money(this.amount); }
   #round(amount: number): number { return new Money(amount).round(); }
-}
-
-export class Derived extends Bill {
-  @derived private money = new Money(0);
-  override restored(): void { this.money = new Money(this.amount); }
-  protected override keep(amount: number): void { this.amount = amount; this.restored(); }
-  protected override getMoney(): Money { return this.money; }
-}
-
-export class Saved extends Bill {
-  private money = new Money(0);
-  override snapshot(): number { return this.money.round(); }
-  override restore(amount: number): void { this.keep(amount); }
-  protected override keep(amount: number): void { this.money = new Money(amount); }
-  protected override getMoney(): Money { return this.money; }
 }
 
 export class Payment extends Workflow {
@@ -87,10 +70,10 @@ export class Payment extends Workflow {
 const PROGRAM = `import { entities } from 'decoraft/server';
 import { BillClient } from './src/generated/bill.client.js';
 import { PaymentClient } from './src/generated/payment.client.js';
-import { Bill, Derived, Payment, Saved } from './src/generated/operations.js';
+import { Bill, Payment } from './src/generated/operations.js';
 export const createMachines = () => ({
-  plain: new Bill(), derived: new Derived(), saved: new Saved(),
-  'plain-entities': entities(Bill), 'derived-entities': entities(Derived), 'saved-entities': entities(Saved),
+  plain: new Bill(),
+  'plain-entities': entities(Bill),
   payments: entities(Payment),
 });
 export const open = (cluster) => ({
@@ -149,66 +132,63 @@ afterAll(() => {
   project.remove();
 });
 
-describe.each(['plain', 'derived', 'saved', 'plain-entities', 'derived-entities', 'saved-entities'])(
-  'the machine %s',
-  (name) => {
-    async function startWithBills() {
-      const { clients, cluster } = await start();
-      const ada = clients.getBill(name, 'ada');
-      await cluster.during(ada.set(24.98, 0));
-      await cluster.during(ada.parse(1));
-      return { ada, cluster, mallory: clients.getBill(name, 'mallory') };
-    }
+describe.each(['plain', 'plain-entities'])('the machine %s', (name) => {
+  async function startWithBills() {
+    const { clients, cluster } = await start();
+    const ada = clients.getBill(name, 'ada');
+    await cluster.during(ada.set(24.98, 0));
+    await cluster.during(ada.parse(1));
+    return { ada, cluster, mallory: clients.getBill(name, 'mallory') };
+  }
 
-    it.each(['query', 'live query', 'command'] as const)(
-      'calculates as before after a stopped %s',
-      async (kind) => {
-        const { ada, cluster, mallory } = await startWithBills();
-        const amounts = ada.live.read(0)[Symbol.asyncIterator]();
-        await cluster.during(amounts.next());
-        const calls = {
-          query: () => mallory.read(TOO_DEEP),
-          'live query': () => readFirst(mallory.live.read(TOO_DEEP)),
-          command: () => mallory.set(1, TOO_DEEP),
-        };
-        await expect(cluster.during(calls[kind]())).rejects.toMatchObject(STOPPED);
-        expect(await cluster.during(ada.read(0))).toBe(24.98);
-        expect(await cluster.during(ada.parse(1.25))).toBe(1.25);
-        expect(await cluster.during(ada.set(7.25, 0))).toBe(7.25);
-        expect(await cluster.during(amounts.next())).toMatchObject({ value: 7.25 });
-      },
-    );
-
-    it('has the same operations for tools after a stopped call', async () => {
+  it.each(['query', 'live query', 'command'] as const)(
+    'calculates as before after a stopped %s',
+    async (kind) => {
       const { ada, cluster, mallory } = await startWithBills();
-      const reflection = new ReflectionClient(await cluster.connect(), REFLECTION_SERVICE);
-      const before = await cluster.during(reflection.describe(name));
-      await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
-      await cluster.during(ada.read(0));
-      expect(await cluster.during(reflection.describe(name))).toEqual(before);
-    });
-
-    it('gives the second try of a call fresh code', async () => {
-      const { ada, cluster } = await startWithBills();
-      expect(await cluster.during(ada.read(NEEDS_SECOND_TRY))).toBe(24.98);
-      expect(await cluster.during(readFirst(ada.live.read(NEEDS_SECOND_TRY)))).toBe(24.98);
-      expect(await cluster.during(ada.set(7.25, NEEDS_SECOND_TRY))).toBe(7.25);
-    });
-
-    it('starts a call again with fresh code if its undo log ends a library', async () => {
-      const { ada, cluster } = await startWithBills();
-      expect(await cluster.during(ada.abort())).toBe(24.98);
-      expect(await cluster.during(readFirst(ada.live.abortQuery()))).toBe(24.98);
-    });
-
-    it('is not affected by a stopped call in another group of the process', async () => {
-      const { ada, cluster } = await startWithBills();
-      const mallory = (await deploy(cluster, program, 'b')).getBill(name, 'mallory');
-      await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+      const amounts = ada.live.read(0)[Symbol.asyncIterator]();
+      await cluster.during(amounts.next());
+      const calls = {
+        query: () => mallory.read(TOO_DEEP),
+        'live query': () => readFirst(mallory.live.read(TOO_DEEP)),
+        command: () => mallory.set(1, TOO_DEEP),
+      };
+      await expect(cluster.during(calls[kind]())).rejects.toMatchObject(STOPPED);
       expect(await cluster.during(ada.read(0))).toBe(24.98);
-    });
-  },
-);
+      expect(await cluster.during(ada.parse(1.25))).toBe(1.25);
+      expect(await cluster.during(ada.set(7.25, 0))).toBe(7.25);
+      expect(await cluster.during(amounts.next())).toMatchObject({ value: 7.25 });
+    },
+  );
+
+  it('has the same operations for tools after a stopped call', async () => {
+    const { ada, cluster, mallory } = await startWithBills();
+    const reflection = new ReflectionClient(await cluster.connect(), REFLECTION_SERVICE);
+    const before = await cluster.during(reflection.describe(name));
+    await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+    await cluster.during(ada.read(0));
+    expect(await cluster.during(reflection.describe(name))).toEqual(before);
+  });
+
+  it('gives the second try of a call fresh code', async () => {
+    const { ada, cluster } = await startWithBills();
+    expect(await cluster.during(ada.read(NEEDS_SECOND_TRY))).toBe(24.98);
+    expect(await cluster.during(readFirst(ada.live.read(NEEDS_SECOND_TRY)))).toBe(24.98);
+    expect(await cluster.during(ada.set(7.25, NEEDS_SECOND_TRY))).toBe(7.25);
+  });
+
+  it('starts a call again with fresh code if its undo log ends a library', async () => {
+    const { ada, cluster } = await startWithBills();
+    expect(await cluster.during(ada.abort())).toBe(24.98);
+    expect(await cluster.during(readFirst(ada.live.abortQuery()))).toBe(24.98);
+  });
+
+  it('is not affected by a stopped call in another group of the process', async () => {
+    const { ada, cluster } = await startWithBills();
+    const mallory = (await deploy(cluster, program, 'b')).getBill(name, 'mallory');
+    await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
+    expect(await cluster.during(ada.read(0))).toBe(24.98);
+  });
+});
 
 it('continues the runs of an older release with fresh code after one of them was stopped', async () => {
   const { clients, cluster } = await start();
@@ -243,9 +223,9 @@ it('moves the state without a copy, and frees discarded code although idle entit
 
 it('reloadCode() makes a replica restore a snapshot with fresh code', async () => {
   const { cluster } = await start();
-  const type = cluster.node('a').machines.get('derived')!.constructor as new () => StateMachine;
+  const type = cluster.node('a').machines.get('plain')!.constructor as new () => StateMachine;
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-  replica.register('derived', new type());
+  replica.register('plain', new type());
   Array.from(replica.upgrades.activate(replica.upgrades.createFirstProposal(), 0, 0));
   const snapshot = replica.snapshot();
   replica.reloadCode();

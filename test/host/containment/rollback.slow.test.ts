@@ -2,10 +2,7 @@ import { createContext, Script } from 'node:vm';
 import { StateMachine } from 'decoraft';
 import { expect, it } from 'vitest';
 import { encodeState } from '../../../packages/decoraft/src/state-machine/state/encoder.js';
-import {
-  NO_DERIVED_FIELDS,
-  PendingFields,
-} from '../../../packages/decoraft/src/state-machine/state/machine-state.js';
+import { PendingFields } from '../../../packages/decoraft/src/state-machine/state/machine-state.js';
 import { UndoLog } from '../../../packages/decoraft/src/state-machine/state/undo-log.js';
 import { seeds } from '../../support/seeds.js';
 
@@ -38,7 +35,6 @@ it('the undo log restores the state wherever a timeout has ended the command', {
     const log = new UndoLog({
       name: 'everything',
       instance,
-      derived: NO_DERIVED_FIELDS,
       pending: new PendingFields(),
     });
     context['instance'] = instance;

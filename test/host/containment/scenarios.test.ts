@@ -1,11 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { cmd, StateMachine } from 'decoraft';
 import { callGuard } from 'decoraft/internal/base';
 import { toIndex } from 'decoraft/internal/raft';
 import { Replay } from 'decoraft/internal/replay';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
@@ -304,31 +302,4 @@ it('the table of placed groups has no limits', async () => {
   world.heavyMethods = /^decoraft\./;
   await world.cluster.during(world.cluster.assembled('a').createGroup('room-1'));
   expect(world.runs).toEqual([]);
-});
-
-class Hooked extends StateMachine {
-  private count = 0;
-
-  override snapshot(): number {
-    return this.count;
-  }
-
-  override restore(count: number): void {
-    this.count = count;
-  }
-
-  @cmd add(): void {
-    this.count += 1;
-  }
-}
-defineOperations(Hooked, '\nmachine Hooked\ncmd add(): void\n');
-
-it('a fault in snapshot() stops no node', async () => {
-  const settings = { snapshotEntries: 5, stateCheckEntries: 7 };
-  const world = await ScriptedCluster.start(settings, { machines: () => ({ hooked: new Hooked() }) });
-  const notes = Array.from('abcdefghijklmno');
-  world.heavyMethods = /\.snapshot$/;
-  for (const note of notes) if (world.fatal.size === 0) await world.cluster.during(world.call('add', note));
-  expect(world.runs).not.toEqual([]);
-  expect(world.fatal).toEqual(new Map());
 });

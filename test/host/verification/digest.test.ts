@@ -1,4 +1,4 @@
-import { cmd, derived, event, StateMachine, sub, table } from 'decoraft';
+import { cmd, event, StateMachine, sub, table } from 'decoraft';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -46,17 +46,10 @@ class Plain extends StateMachine {
   }
 }
 
-class WithCache extends Plain {
-  @derived cache = new Map<number, unknown>();
-
-  override restored(): void {}
-}
-
-for (const type of [Plain, WithCache])
-  defineOperations(
-    type,
-    'machine Plain\ncmd run(): unknown\ncmd receive(value: number): void\nsub onChange(key: number): number\n',
-  );
+defineOperations(
+  Plain,
+  'machine Plain\ncmd run(): unknown\ncmd receive(value: number): void\nsub onChange(key: number): number\n',
+);
 
 /** Runs the command on an instance that exists already, and returns the digest. */
 function getDigest(machine: StateMachine, args: readonly string[], command: Command, input: number): number {
@@ -136,9 +129,7 @@ const HARMLESS: Record<string, Command> = {
 
 describe.each<[string, () => StateMachine, string[]]>([
   ['a single machine', () => new Plain(), []],
-  ['a single machine with a derived field', () => new WithCache(), []],
   ['an entity', () => entities(Plain), ['key']],
-  ['an entity with a hook', () => entities(WithCache), ['key']],
 ])('the digest of %s', (_, create, args) => {
   const countDigests = (command: Command): number =>
     new Set([0, 0, 1].map((input) => getDigest(create(), args, command, input))).size;
@@ -150,12 +141,4 @@ describe.each<[string, () => StateMachine, string[]]>([
   it.each(Object.entries(HARMLESS))('ignores %s', (_name, command) => {
     expect(countDigests(command)).toBe(1);
   });
-});
-
-it('the digest ignores a cache, even if only one replica can keep its undo log', () => {
-  const command: Command = (self, input) => {
-    (self as WithCache).cache.set(input, input ? new WeakMap() : 'plain');
-    self.list[0]!.count += 1;
-  };
-  expect(getDigest(new WithCache(), [], command, 0)).toBe(getDigest(new WithCache(), [], command, 1));
 });

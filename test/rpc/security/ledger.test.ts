@@ -1,5 +1,5 @@
 import { ReplicatedMap } from '@decoraft/collections';
-import { cmd, derived, StateMachine, table } from 'decoraft';
+import { cmd, StateMachine, table } from 'decoraft';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
 import {
   type Call,
@@ -28,22 +28,6 @@ class Plain extends StateMachine {
 
   @cmd delete(key: string): void {
     this.items.delete(key);
-  }
-}
-
-class Cached extends Plain {
-  @derived protected cache: string[] = [];
-
-  override restored(): void {}
-}
-
-class Hooked extends Plain {
-  override snapshot(): unknown {
-    return this.items;
-  }
-
-  override restore(state: unknown): void {
-    this.items = state as typeof this.items;
   }
 }
 
@@ -146,7 +130,7 @@ const createUser = (id: string, quotas: Partial<LoggedPrincipal['quotas']> = {})
 const to = (machine: string, name: string, ...args: unknown[]): Call =>
   createCall(name, args, machineId(machine));
 
-describe.each(['plain', 'cached', 'hooked', 'rows', 'map'])('the single machine %s', (name) => {
+describe.each(['plain', 'rows', 'map'])('the single machine %s', (name) => {
   const limit = name === 'rows' ? 'storedBytes' : 'machineBytes';
   const eve = createUser('eve', { storedBytes: 20_000, messages: 10 });
 

@@ -14,7 +14,7 @@ export const Booth: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'bb1d1381c7a5',
+    id: '779a8400112c',
     release: 1,
     fingerprint: {
       access: '35e9a744c798',
@@ -27,9 +27,9 @@ export const Booth: typeof Source = defineOperations(Source, TABLE, {
       'field receipts': '49bfbcf39490',
       'field tags': '17b5f9153100',
       hooks: 'b493d6353ff5',
-      'index byCoins': '36cd17b60929',
-      'index byName': 'e076464d4c11',
-      'index byTag': '9f63cab97f2d',
+      'index byCoins': 'e76fe89c79c5',
+      'index byName': 'b7868894d18c',
+      'index byTag': 'c39e5889fefc',
       'table receipts.code': '7231487507ec',
       'unique byName': 'true',
       'count byTag': '2',

@@ -11,7 +11,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'fc6ccf677d3a',
+    id: '138378e2d022',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -26,9 +26,9 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
       'command terminate': '33ea8a78f520',
       'field parcel': 'b133ce779030',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

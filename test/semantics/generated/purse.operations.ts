@@ -12,7 +12,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '933aed388050',
+    id: 'e269572bed72',
     release: 1,
     fingerprint: {
       access: 'a2c6cacc0506',
@@ -23,7 +23,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
       'field gains': '98356aa2cad3',
       'field sum': '731e8a229f21',
       hooks: '2257ed8e323a',
-      'index bySum': 'a914b0dba3bc',
+      'index bySum': '0750a36d7bc4',
       'table gains.amount': 'c3ea9e167f2e',
     },
   },

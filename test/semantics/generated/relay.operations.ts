@@ -6,7 +6,7 @@ import { TABLE } from './relay.table.js';
 
 export const Relay: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '212edeb72d6e',
+    id: 'c49182fa1e94',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -19,9 +19,9 @@ export const Relay: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'c2f11a3ec518',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

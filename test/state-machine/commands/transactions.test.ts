@@ -17,7 +17,7 @@ import { describe, expect, it } from 'vitest';
 import { getFields } from '../../../packages/decoraft/src/state-machine/state/machine-state.js';
 import { weighState } from '../../../packages/decoraft/src/state-machine/state/memory.js';
 import { seeds } from '../../support/seeds.js';
-import { NEVER, Plain, Reference, STEPS, VARIANTS } from './transactions/machines.js';
+import { NEVER, Plain, Reference, STEPS } from './transactions/machines.js';
 
 describe('a command that throws changes nothing', () => {
   // Each machine throws at 16 steps: 960 cases, and 10,560 with DECORAFT_TEST_SCALE=11.
@@ -50,39 +50,13 @@ describe('a command that throws changes nothing', () => {
     });
   });
 
-  it.each(['snapshot', 'restore', 'restored'])('and the replica continues, even if %s() fails', (hook) => {
-    let broken = '';
-    class Broken extends Scripted {
-      override other = () => 0;
-
-      override snapshot(): unknown {
-        if (broken === 'snapshot') throw new Error('broken');
-        return 0;
-      }
-
-      override restore(): void {
-        if (broken !== '') this.total = -1;
-        if (broken === 'restore') throw new Error('broken');
-      }
-
-      override restored(): void {
-        if (broken === 'restored') throw new Error('broken');
-      }
-    }
-    const { machine, run } = createScripted(new Broken());
-    broken = hook;
-    expect(run(freezeAndFail).outcome).toMatchObject({ message: 'machine.run: no' });
-    run((self) => [...self.items.values()].map((item) => (self.total += ++item.count)));
-    expect(machine.total).toBe(2);
-  });
-
   it.each<[string, Script]>([
-    ['an ordinary class', ({ other }) => (other as Holder).clear()],
-    ['a frozen object', ({ other }) => (other as Holder).frozen.map((items) => items.clear())],
-    ['structuredClone()', ({ items, other }) => [structuredClone([items, other]), items.clear()]],
+    ['an instance of a class', ({ items }) => new Holder(items).clear()],
+    ['a frozen object', ({ other }) => (other as Holder['frozen']).map((items) => items.clear())],
+    ['structuredClone()', ({ items, other }) => [structuredClone([new Holder(items), other]), items.clear()]],
   ])('without a second run if it uses %s', (_, script) => {
     const { machine, run } = createScripted(new Scripted());
-    machine.other = new Holder(machine.items);
+    machine.other = Object.freeze([machine.items]);
     const sizes: number[] = [];
     run((self) => {
       sizes.push(self.items.size);
@@ -91,25 +65,6 @@ describe('a command that throws changes nothing', () => {
       throw new Error('no');
     });
     expect([...sizes, machine.items.size]).toEqual([1, 0, 1]);
-  });
-
-  it('except for state outside of its fields, which development mode reports', () => {
-    const totals = new WeakMap<object, unknown>();
-    class Outside extends Scripted {
-      override snapshot(): unknown {
-        return totals.get(this) ?? 0;
-      }
-
-      override restore(total: unknown): void {
-        totals.set(this, total);
-      }
-    }
-    const reports: unknown[] = [];
-    createScripted(new Outside(), { onNondeterminism: (report) => void reports.push(report) }).run((self) => {
-      totals.set(self, 1);
-      throw new Error('no');
-    });
-    expect(reports).toMatchObject([{ command: 'run', what: 'rollback' }]);
   });
 
   it('also in a subclass of a built-in machine that runs without rollback', () => {
@@ -151,25 +106,6 @@ describe('a command that succeeds', () => {
   });
 });
 
-describe('a machine that streams its state', () => {
-  it('is rolled back while its snapshot is streamed', () => {
-    const { machine, replica, run } = createScripted(new Streamed());
-    const [before, view] = [replica.snapshot(), replica.view()];
-    run(({ items }) => {
-      for (const item of items.values()) item.count += 1;
-      throw new Error('no');
-    });
-    expect(machine.items).toEqual(new Scripted().items);
-    expect(Buffer.concat([...view.chunksNow()]).equals(before)).toBe(true);
-  });
-
-  it('is rolled back from a checkpoint', () => {
-    const { machine, run } = createScripted(new Streamed());
-    expect(run(freezeAndFail).outcome).toMatchObject({ message: 'machine.run: no' });
-    expect(machine.items).toEqual(new Scripted().items);
-  });
-});
-
 // The quotas of entities rely on this: replicas skip different measurements.
 it('no command adds more to the weight of a state than it reports', { tags: 'sampled' }, () => {
   for (const seed of seeds(100)) {
@@ -193,11 +129,10 @@ it('no command adds more to the weight of a state than it reports', { tags: 'sam
 function runRandomMachine(seed: number): readonly unknown[] {
   const reports: unknown[] = [];
   const create = (type: typeof Plain): Plain => Object.assign(new type(), { isExotic: seed % 3 === 0 });
-  const variant = VARIANTS[seed % VARIANTS.length] ?? Plain;
   const plain = create(Plain);
   const first = createReplica(plain);
   const second = createReplica(
-    create(variant),
+    create(Plain),
     seed % 5 === 0 ? { onNondeterminism: (report) => void reports.push(report) } : {},
   );
   const log = new Log([createReplica(create(Reference)), first, second]);
@@ -210,7 +145,7 @@ function runRandomMachine(seed: number): readonly unknown[] {
     });
   }
   expect(Buffer.concat([...view.chunksNow()]).equals(before)).toBe(true);
-  const restarted = createReplica(create(variant));
+  const restarted = createReplica(create(Plain));
   restarted.restore(first.snapshot());
   log.replicas.push(restarted);
   expect(log.call('command', 'run', seed * 8, NEVER).outcome.kind).toBe('value');
@@ -235,7 +170,6 @@ function findProxies(machine: StateMachine): readonly unknown[] {
 function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
   replica.register('machine', machine);
-  // The classes of one log differ in their hooks, and thus in whether their tables list fields.
   const table = encodeOperationTable(getOperations(machine));
   const machines = [{ machine: machineId('machine'), name: 'machine', version: 1, table }];
   Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 0, 0));
@@ -318,25 +252,15 @@ class Holder {
   }
 }
 
-class Streamed extends Scripted {
-  override *snapshot(): Generator {
-    yield* [{ total: this.total }, { items: new Map(this.items) }];
-  }
-
-  override restore(chunks: Iterable<object>): void {
-    for (const chunk of chunks) Object.assign(this, chunk);
-  }
-}
-
-function createScripted(machine: Scripted, options?: ReplicaOptions) {
+function createScripted(machine: Scripted) {
   defineOperations(
     machine.constructor as typeof Scripted,
     'machine Scripted\nsub onValue(): unknown\ncmd run(script: number, numbers: number[]): unknown',
   );
-  const replica = createReplica(machine, options);
+  const replica = createReplica(machine);
   const log = new Log([replica]);
   const run = (script: Script): Applied => log.call('command', 'run', scripts.push(script) - 1, [1, 2]);
-  return { log, machine, replica, run };
+  return { log, machine, run };
 }
 
 /** Fails after an operation that the undo log cannot record. */

@@ -1,4 +1,4 @@
-import { cmd, derived, event, qry, StateMachine, sub } from 'decoraft';
+import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import {
   canonicalKey,
@@ -67,31 +67,11 @@ class Cell {
   }
 }
 
-class Indexed extends Box {
-  @derived cells: Cell[] = [];
-
-  override restored(): void {
-    if (this.value === 'no restore') throw new Error('unexpected restore');
-    this.cells = this.team.members.map((member) => new Cell(member));
-  }
-}
-
-/** The undo log cannot record the use of a WeakSet, so each command takes a checkpoint. */
-class Hidden extends Box {
-  private readonly seen = new WeakSet<object>();
-
+/** The undo log cannot record a change of a prototype, so each command takes a checkpoint. */
+class Checkpointed extends Box {
   override run(script: number): unknown {
-    this.seen.add(this);
+    Object.setPrototypeOf(this.map, Map.prototype);
     return super.run(script);
-  }
-
-  override snapshot(): unknown {
-    const { map, record, team, value } = this;
-    return { map, record, team, value };
-  }
-
-  override restore(fields: object): void {
-    Object.assign(this, fields);
   }
 }
 
@@ -106,7 +86,7 @@ cmd spread(value: unknown): unknown
 cmd keep(value: unknown): void
 cmd fail(data: unknown): void
 qry list(): unknown`;
-for (const type of [Box, Indexed, Hidden, Direct]) defineOperations(type, TABLE);
+for (const type of [Box, Checkpointed, Direct]) defineOperations(type, TABLE);
 
 const nest = (levels: number, value: unknown): unknown => (levels === 0 ? value : [nest(levels - 1, value)]);
 const text = fc.oneof(
@@ -190,8 +170,7 @@ describe('a value that one stage accepts', () => {
 describe.each([
   ['a machine', Box, false],
   ['an entity', Box, true],
-  ['a machine with derived fields', Indexed, false],
-  ['a machine with its own snapshot and hidden state', Hidden, false],
+  ['a machine whose commands need checkpoints', Checkpointed, false],
   ['an entity whose class is not transactional', Direct, true],
 ])('%s', (_, type, hasKeys) => {
   it.each<[string, Script]>([
@@ -286,23 +265,6 @@ it('a key from a caller cannot lead a command to Object.prototype', () => {
   const pollute: Script = ({ record }) => Object.assign(Reflect.get(record, '__proto__')!, { polluted: 1 });
   expect(() => createReplicas(Box, true)(pollute)).toThrow('cannot store a prototype');
   expect('polluted' in {}).toBe(false);
-});
-
-it('a derived field holds instances that refer to the state, without a second run of each command', () => {
-  const run = createReplicas(Indexed, false, 1);
-  let runs = 0;
-  const add: Script = (self) => {
-    const [{ cells, team }, member] = [self as Indexed, { run: ++runs }];
-    return [team.members.push(member), cells.push(new Cell(member))];
-  };
-  for (let at = 0; at < 5; at++) run(add);
-  expect(runs).toBe(5);
-  // Another replica may need no checkpoint, so no hook may decide the outcome.
-  run((self) => [Object.seal(self.record), (self.value = 'no restore')]);
-  expect(
-    run((self) => (self as Indexed).cells.every(({ content }, at) => content === self.team.members[at])),
-  ).toBe(true);
-  expect(() => run((self) => void (self.value = (self as Indexed).cells))).toThrow('an instance of Cell');
 });
 
 /**

@@ -1,4 +1,4 @@
-import { cmd, derived, qry, StateMachine } from 'decoraft';
+import { cmd, qry, StateMachine } from 'decoraft';
 
 const SIZE = 100_000;
 
@@ -19,9 +19,5 @@ export class Canvas extends StateMachine {
 }
 
 export class LargeCanvas extends Canvas {
-  @derived protected preview: Uint8Array | undefined;
-
-  override restored(): void {
-    this.preview = new Uint8Array(SIZE);
-  }
+  protected preview = new Uint8Array(SIZE);
 }

@@ -1,5 +1,5 @@
 import { Queues } from '@decoraft/collections';
-import { cmd, derived, event, qry, type SessionId, StateMachine, sub, type TimerId } from 'decoraft';
+import { cmd, event, qry, type SessionId, StateMachine, sub, type TimerId } from 'decoraft';
 
 /** Uses everything that an entity can have. */
 export class Room extends StateMachine {
@@ -9,16 +9,9 @@ export class Room extends StateMachine {
   private messages: string[] = [];
   private present = new Set<SessionId>();
   private reminder: TimerId | undefined;
-  @derived private letters = 0;
-  @derived private title = '';
+  private letters = 0;
 
   @sub onPosted = event<() => string>();
-
-  override restored(): void {
-    if (this.messages.includes('poison')) throw new Error('poisoned');
-    this.letters = this.messages.join('').length;
-    this.title = this.key;
-  }
 
   override sessionEnded(session: SessionId): void {
     if (this.present.delete(session)) this.post('left');
@@ -65,6 +58,6 @@ export class Room extends StateMachine {
   }
 
   @qry describe(): string {
-    return `${this.title} has ${this.letters} letters`;
+    return `${this.key} has ${this.letters} letters`;
   }
 }

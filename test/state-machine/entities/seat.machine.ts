@@ -1,18 +1,7 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** Defines its own snapshot. Each hook throws for a note with its name. */
 export class Seat extends StateMachine {
   private notes: string[] = [];
-
-  override snapshot(): string[] {
-    this.refuse('snapshot');
-    return this.notes;
-  }
-
-  override restore(notes: string[]): void {
-    this.notes = notes;
-    this.refuse('restore');
-  }
 
   override sessionEnded(): void {
     this.notes.push(`${this.context.principal?.id} left`);
@@ -32,9 +21,5 @@ export class Seat extends StateMachine {
 
   @qry read(): string[] {
     return this.notes;
-  }
-
-  protected refuse(hook: string): void {
-    if (this.notes.includes(hook)) throw new Error(`${hook} refuses`);
   }
 }

@@ -1,4 +1,4 @@
-import { derived, table } from 'decoraft';
+import { table } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { mergePages, type PartPage, UNIQUE_PART } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
@@ -208,25 +208,6 @@ describe('an index', () => {
     const log = new ScoreLog(Mixed, Mixed, 1);
     expect(log.call('add', 's1', 2)).toMatch(/ranking has failed: .*table/);
     expect(log.list()).toEqual([9, 12]);
-  });
-
-  it('sees derived fields as they are after waking', () => {
-    class Cached extends Ranked {
-      @derived private sum = 0;
-
-      override restored(): void {
-        this.sum = this.total();
-      }
-
-      override ranking() {
-        this.points.push(100);
-        return { key: this.sum };
-      }
-    }
-    defineRelease(Cached);
-    const log = new ScoreLog(Cached, Cached, 2);
-    log.call('add', 's1', 4);
-    expect(log.list()).toEqual([2, 5]);
   });
 });
 

@@ -1,6 +1,6 @@
-import { cmd, derived, index, qry, ref, StateMachine, table } from 'decoraft';
+import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
 
-export type Kind = 'cells' | 'cached';
+export type Kind = 'cells' | 'others';
 
 export type Step =
   | { kind: 'add' | 'toggle' | 'row' | 'later'; number: number }
@@ -67,18 +67,5 @@ export class Cell extends StateMachine {
           if (!step.catches) throw thrown;
         }
     }
-  }
-}
-
-/** Its hook makes it take another path through a transaction. */
-export class CachedCell extends Cell {
-  @derived private wokenAt = 0;
-
-  override restored(): void {
-    this.wokenAt = this.sum;
-  }
-
-  @qry drift(): number {
-    return this.sum - this.wokenAt;
   }
 }

@@ -13,10 +13,10 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
 import type { Contents, Kind, Step } from './cell.machine.js';
-import { CachedCell, Cell } from './generated/operations.js';
+import { Cell } from './generated/operations.js';
 import { createReplica, SharedLog, toCall } from './support.js';
 
-const KINDS: readonly Kind[] = ['cells', 'cached'];
+const KINDS: readonly Kind[] = ['cells', 'others'];
 const KEYS = ['a', 'b', 'c', 'd', 'e'];
 const PROGRAMS_PER_SEED = 60;
 
@@ -128,7 +128,7 @@ function runEndlessly(replica: Replica, machine: Kind, key: string, steps: reado
 }
 
 function createCells(cacheBytes?: number, options = {}): Replica {
-  const machines = { cells: entities(Cell), cached: entities(CachedCell) };
+  const machines = { cells: entities(Cell), others: entities(Cell) };
   return createReplica(machines, { cache: new CacheBudget(cacheBytes), ...options });
 }
 

@@ -1,4 +1,4 @@
-import { cmd, derived, index, qry, StateMachine } from 'decoraft';
+import { cmd, index, qry, StateMachine } from 'decoraft';
 
 export interface Item {
   cents: number;
@@ -12,16 +12,13 @@ export class Tab extends StateMachine {
   protected payment: Payment = { kind: 'cash', tip: 0 };
   protected extra: unknown[] = [new Date(0)];
   protected share = 0;
-  @derived protected total = 0;
 
-  override restored(): void {
-    for (const { cents } of this.items.values()) this.total += cents;
-    if (this.total < 0) throw new Error('the total is negative');
+  protected get total(): number {
+    return [...this.items.values()].reduce((sum, { cents }) => sum + cents, 0);
   }
 
   @cmd add(name: string, cents: number): void {
     this.items.set(name, { cents });
-    this.total += cents;
   }
 
   @cmd({ internal: true }) divide(guests: number): number {

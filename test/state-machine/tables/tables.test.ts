@@ -119,18 +119,6 @@ it('a machine that is not transactional keeps the rows from before an error, lik
   expect(log.read(({ count, words }) => [count, words.size])).toEqual([2, 2]);
 });
 
-it('an entity whose hook refuses the fields after a command keeps its rows', () => {
-  class Checked extends Words {
-    override restored(): void {
-      if (this.count === 2) this.words.clear();
-    }
-  }
-  const log = new TableLog(() => entities(define(Checked)));
-  log.run((self) => self.add(1));
-  expect(() => log.run((self) => self.add(1))).toThrow('restored() threw: a table only works');
-  expect(log.read(({ words }) => words.size)).toBe(1);
-});
-
 it('refuses classes whose tables cannot work', () => {
   const start = (type: new () => Scripted) => () => testMachine(new (define(type))());
   expect(
@@ -154,14 +142,6 @@ it('refuses classes whose tables cannot work', () => {
       },
     ),
   ).toThrow('nested[0] holds an instance of TableField');
-  expect(
-    start(
-      class extends Words {
-        override snapshot(): void {}
-        override restore(): void {}
-      },
-    ),
-  ).toThrow('snapshot() cannot contain');
 });
 
 it('an access rule reads tables, and cannot write them', () => {

@@ -15,9 +15,6 @@ class OnDisk extends Scripted {
   override migrate({ prices }: InHeap): object {
     return { prices };
   }
-
-  /** Makes an entity continue as a copy after each change. */
-  override restored(): void {}
 }
 
 class Indexed extends Scripted {
@@ -223,9 +220,11 @@ it('a session that ends while its entity cannot wake also waits for an index', (
   class Holding extends OnDisk {
     override sessionEnded(): void {}
   }
+  let isBroken = false;
   class Broken extends Holding {
-    override restored(): void {
-      if (this.key) throw new Error('cannot wake');
+    constructor() {
+      super();
+      if (isBroken) throw new Error('cannot wake');
     }
   }
   class Mended extends Indexed {}
@@ -236,7 +235,9 @@ it('a session that ends while its entity cannot wake also waits for an index', (
   log.run(({ prices }) => toCents(500).forEach((_, price) => prices.set(price, price)));
   log.restart(() => entities(Broken));
   log.activate();
+  isBroken = true;
   log.append({ kind: 'close-session', session: log.session });
+  isBroken = false;
   log.restart(() => entities(Mended));
   log.activate();
   log.settle(1);

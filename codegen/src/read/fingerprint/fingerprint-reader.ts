@@ -35,7 +35,10 @@ import { hasEffects, unwrap } from './syntax.js';
 import { Unit, type UnitContext } from './unit.js';
 
 /** The empty name stands for the constructor. */
-const HOOKS_WITHOUT_REF = ['', 'snapshot', 'restore', 'restored', 'migrate', 'migrateRows'];
+const HOOKS_WITHOUT_REF = ['', 'migrate', 'migrateRows'];
+
+/** The members that a node uses in Decoraft's own machines without rollback. */
+const BUILT_IN_HOOKS = ['$rebuildIndexes', '$shallowCollections', '$commandsThatClaim'];
 
 export const NO_CODE: CodeModel = {
   fingerprint: {},
@@ -52,8 +55,6 @@ export const NO_CODE: CodeModel = {
   packages: new Set(),
   faults: [],
 };
-
-const HOOKS = ['snapshot', 'restore', 'restored', 'sessionEnded'];
 
 const NO_MODULES = { read: () => ({ hash: '', sources: {}, packages: [], fault: undefined }) };
 
@@ -146,19 +147,19 @@ function listParts(
   graph: Graph,
 ): ReadonlyMap<string, Closure> {
   const commands = operations.filter(({ decorators }) => decorators[0]?.name === 'cmd');
-  const fields = state.fields.filter(({ isDerived }) => !isDerived).map(({ name }) => name);
+  const fields = state.fields.map(({ name }) => name);
   // These initial values depend on their order, and may change other fields.
   const initializers = members.all.filter(
     (node) => ts.isPropertyDeclaration(node) && !isStatic(node) && usesThis(node),
   );
   const rollback = members.find('$withoutRollback').filter(({ parent }) => parent === members.classes[0]);
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
-  const hooks = [...HOOKS, ''].map((name) => members.find(name));
+  const hooks = [...BUILT_IN_HOOKS, 'sessionEnded', ''].map((name) => members.find(name));
   const cleanup = members.find('beforeErasure');
   // Only if present, so that other classes keep the fingerprints that rc.2 has given them.
   if (cleanup.length > 0) hooks.push(cleanup);
   const access = listAccessCode(members, graph);
-  const waking = [...['restore', 'restored', ''].map((name) => members.find(name)), initializers, decorators];
+  const waking = [members.find(''), initializers, decorators];
   const setup = [...members.find(''), ...decorators, ...graph.listMixins()];
   return new Map([
     // Also a part of its own, so that reports name it.

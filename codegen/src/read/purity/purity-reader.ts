@@ -13,7 +13,7 @@ import { GlobalPaths } from './impure-apis.js';
 import { MutationFinder, Variables } from './mutations.js';
 import { isCopiedRepeatedly, SharingSearch } from './shared-constants.js';
 import { Summarizer, type Summary } from './summarizer.js';
-import { DeclaredNames, findFieldUses, References, Symbols } from './symbols.js';
+import { DeclaredNames, References, Symbols } from './symbols.js';
 import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isStatic, isType } from './syntax.js';
 import {
   CallGraphTraversal,
@@ -37,7 +37,7 @@ export interface PurityModel {
 export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
 
 /** Hooks that Decoraft calls. */
-const HOOKS = ['sessionEnded', 'beforeErasure', 'restored', 'migrate', 'snapshot', 'restore'];
+const HOOKS = ['sessionEnded', 'beforeErasure', 'migrate', '$rebuildIndexes'];
 
 /**
  * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which
@@ -68,12 +68,10 @@ export class PurityReader {
     this.#locate = locateNodeFrom(cwd);
   }
 
-  /** @param derived Names of fields decorated with @derived. */
   read(
     declaration: ClassDeclaration,
     { classes }: ClassChain,
     publicMembers: readonly PublicMember[],
-    derived: ReadonlySet<string>,
   ): PurityModel {
     const machine = classes.map(({ compilerNode }) => compilerNode);
     const options: TraversalOptions = {
@@ -81,8 +79,6 @@ export class PurityReader {
       getSummary: (code): Summary => this.#summarizer.summarize(code),
       getFaults: ({ node, target }) =>
         this.#variables.getFaults(target, node, this.#getFilesReachedFrom(declaration.getSourceFile())),
-      derived,
-      getFieldUses: (part) => findFieldUses(part, this.#references),
       shouldSkip: () => false,
     };
     const entries = [...getEntries(machine, publicMembers)];
@@ -294,8 +290,8 @@ const isInCallback = (node: ts.Node): boolean => ts.findAncestor(node, ts.isArro
 function getUncheckedCode(machine: ClassDeclaration, entries: readonly Entry[]): ReadonlySet<ts.Node> {
   // Only some of Decoraft's own machines run without rollback.
   const isDirect = machine.getStaticProperty('$withoutRollback') !== undefined;
-  const unchecked = entries.filter(({ model: { name, role } }) =>
-    role === 'command' || name === 'sessionEnded' ? isDirect : role === 'hook' && name.startsWith('restore'),
+  const unchecked = entries.filter(
+    ({ model: { name, role } }) => isDirect && (role === 'command' || name === 'sessionEnded'),
   );
   return new Set(unchecked.map(({ code }) => code));
 }

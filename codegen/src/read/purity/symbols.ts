@@ -211,15 +211,6 @@ function getIdentifiers(file: ts.SourceFile): ReadonlyMap<string, readonly NameN
   return names;
 }
 
-/** Returns the references to a local `const` that `part` is assigned to, otherwise `part` itself. */
-export function findFieldUses(part: ts.Node, references: References): readonly ts.Node[] {
-  const declaration = ts.isBindingElement(part) ? part : part.parent;
-  const isNamed =
-    ts.isBindingElement(declaration) ||
-    (ts.isVariableDeclaration(declaration) && declaration.initializer === part);
-  return isNamed ? references.find(declaration, part.getSourceFile()) : [part];
-}
-
 export type NameNode = ts.Identifier | ts.PrivateIdentifier;
 
 function isName(node: ts.Node): node is NameNode {

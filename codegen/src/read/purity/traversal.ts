@@ -2,15 +2,7 @@ import { ts } from 'ts-morph';
 import type { EntryModel, ImpurityKind } from '../../model.js';
 import type { CodeReference, ImpureExpression, Summary } from './summarizer.js';
 import type { Symbols } from './symbols.js';
-import {
-  getFunction,
-  getPropertyName,
-  isAsync,
-  isMemberOf,
-  isStatic,
-  isTransparent,
-  unwrap,
-} from './syntax.js';
+import { getFunction, getPropertyName, isAsync, isMemberOf, isStatic, unwrap } from './syntax.js';
 
 /** A user class with its base classes, nearest first. */
 export type Classes = readonly ts.ClassLikeDeclaration[];
@@ -45,12 +37,6 @@ export interface TraversalOptions {
    * itself.
    */
   getFaults(reference: VariableReference): readonly ts.Node[];
-  /** Names of fields decorated with @derived. */
-  readonly derived: ReadonlySet<string>;
-  /**
-   * Returns the references to a field: the node itself, or those to the local name that it is assigned to.
-   */
-  getFieldUses(part: ts.Node): readonly ts.Node[];
   /** Whether not to follow a reference. */
   shouldSkip(reference: CodeReference): boolean;
 }
@@ -124,7 +110,6 @@ export class CallGraphTraversal {
   #follow(visited: VisitedCode, reference: CodeReference): void {
     switch (reference.kind) {
       case 'own':
-        this.#checkDerivedField(visited, reference);
         return this.#followMember(visited, reference, visited.thisClasses);
       case 'super':
         return this.#followMember(visited, reference, getBaseClasses(reference.node, visited.thisClasses));
@@ -134,18 +119,6 @@ export class CallGraphTraversal {
         return this.#followClass(visited, reference.target);
       default:
         return this.#followVariable(visited, reference);
-    }
-  }
-
-  /** Not in `restored()`, which fills these fields. */
-  #checkDerivedField(visited: VisitedCode, { name, node }: Named): void {
-    const { name: entry, role } = visited.entry.model;
-    const isRestoring = role === 'hook' && entry.startsWith('restore');
-    if (isRestoring || visited.thisClasses[0] !== this.#machine[0] || !this.#options.derived.has(name))
-      return;
-    for (const use of this.#options.getFieldUses(node)) {
-      const iteration = findIteration(use, this.#options.symbols);
-      if (iteration) this.#report(visited, { kind: 'order', node: iteration });
     }
   }
 
@@ -301,85 +274,4 @@ function getStaticName(name: ts.PropertyName): string | undefined {
   return ts.isIdentifier(name) || ts.isPrivateIdentifier(name) || ts.isStringLiteral(name)
     ? name.text
     : undefined;
-}
-
-const COLLECTIONS: ReadonlySet<string | undefined> = new Set(['Map', 'Set', 'ReadonlyMap', 'ReadonlySet']);
-
-/** Methods that iterate over a Map or Set. */
-const ITERATION_METHODS: ReadonlySet<string> = new Set(['keys', 'values', 'entries', 'forEach']);
-
-/** Array methods that keep the order, so that sorting afterwards still works. */
-const ORDER_PRESERVING_METHODS: ReadonlySet<string> = new Set(['filter', 'map', 'flatMap', 'slice']);
-
-/** Array methods whose result does not depend on the order. */
-const ORDER_INDEPENDENT_MEMBERS: ReadonlySet<string> = new Set([
-  'sort',
-  'toSorted',
-  'some',
-  'every',
-  'includes',
-]);
-
-/**
- * Finds iteration over a Map, Set or object in a @derived field; `field` is the reference to it, such as
- * `this.index`. Snapshots do not contain these fields: after a restore their entries are in the order in
- * which `restored()` added them, on other replicas in that of the commands. Arrays are ignored, because their
- * order is intended.
- */
-function findIteration(field: ts.Node, symbols: Symbols): ts.Node | undefined {
-  let node = field;
-  while (isTransparent(node.parent, node)) node = node.parent;
-  const iteration = COLLECTIONS.has(symbols.findLibraryType(field))
-    ? findCollectionIteration(node)
-    : findObjectIteration(node);
-  return iteration && !isOrderIndependent(iteration) ? iteration : undefined;
-}
-
-function findCollectionIteration(node: ts.Node): ts.Node | undefined {
-  const { parent } = node;
-  if (ts.isForOfStatement(parent)) return parent.expression === node ? node : undefined;
-  if (ts.isSpreadElement(parent)) return node;
-  if (isMemberOf(parent, node)) {
-    const isCalled = ts.isCallExpression(parent.parent) && parent.parent.expression === parent;
-    return isCalled && ITERATION_METHODS.has(getPropertyName(parent) ?? '') ? parent.parent : undefined;
-  }
-  if (ts.isNewExpression(parent)) return node;
-  return isArgumentOf(parent, node, 'Array.from') ? node : undefined;
-}
-
-function findObjectIteration(node: ts.Node): ts.Node | undefined {
-  const { parent } = node;
-  if (ts.isForInStatement(parent)) return parent.expression === node ? node : undefined;
-  const isListed = ['Object.keys', 'Object.values', 'Object.entries'].some((callee) =>
-    isArgumentOf(parent, node, callee),
-  );
-  return isListed ? parent : undefined;
-}
-
-function isArgumentOf(parent: ts.Node, node: ts.Node, callee: string): boolean {
-  return (
-    ts.isCallExpression(parent) && parent.arguments[0] === node && parent.expression.getText() === callee
-  );
-}
-
-/** Whether the order of an iteration has no effect: `[...this.index.keys()].toSorted()`. */
-function isOrderIndependent(iteration: ts.Node): boolean {
-  let node = iteration;
-  for (;;) {
-    const { parent } = node;
-    const isList =
-      ts.isSpreadElement(parent) ||
-      ts.isArrayLiteralExpression(parent) ||
-      isArgumentOf(parent, node, 'Array.from') ||
-      isTransparent(parent, node);
-    if (isList) {
-      node = parent;
-    } else {
-      if (!isMemberOf(parent, node)) return false;
-      const name = getPropertyName(parent) ?? '';
-      if (name === 'length' || ORDER_INDEPENDENT_MEMBERS.has(name)) return true;
-      if (!ORDER_PRESERVING_METHODS.has(name)) return false;
-      node = parent.parent;
-    }
-  }
 }

@@ -12,7 +12,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ec3dcb5152ba',
+    id: '7bc348cc5def',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -28,9 +28,9 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
       'field draft': 'd25968d3a0f7',
       'field notes': '17b5f9153100',
       hooks: '46e81a0da131',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

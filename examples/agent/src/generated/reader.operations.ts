@@ -6,7 +6,7 @@ import { TABLE } from './reader.table.js';
 
 export const Reader: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'bef268405eb6',
+    id: 'cf1c73e7b4be',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Reader: typeof Source = defineOperations(Source, TABLE, {
       'command start': '577a76e683dc',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

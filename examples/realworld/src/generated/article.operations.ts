@@ -17,7 +17,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '95678652552f',
+    id: 'f554e8fd472e',
     release: 1,
     fingerprint: {
       access: 'eeb98aeca5bb',
@@ -31,8 +31,8 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'field post': '4f23d948787b',
       'field remarks': '02d9d3d3dac6',
       hooks: '9c2bac1508a9',
-      'index lists': 'a594f3661092',
-      'index words': 'ca3484c245ad',
+      'index lists': '576905c017fb',
+      'index words': '258969e52e24',
       'count lists': '2',
       'count words': '2',
       'calls Article.$keys': '*',

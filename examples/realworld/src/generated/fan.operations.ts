@@ -11,13 +11,13 @@ export const Fan: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b19cd1a39141',
+    id: '08d63987dca1',
     release: 1,
     fingerprint: {
       'command mark': '4b7965f5e17f',
       'field since': '731e8a229f21',
       hooks: 'd08928d98354',
-      'index lists': 'cea8e012762a',
+      'index lists': '36595af0d251',
       'count lists': '2',
     },
   },

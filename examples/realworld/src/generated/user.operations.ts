@@ -16,7 +16,7 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e542f34e235f',
+    id: '7faad4c86fe8',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -26,8 +26,8 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       'field followed': '1820c4e8f66d',
       'field passwordHash': 'c15caf7a2a0a',
       hooks: '46e81a0da131',
-      'index email': '0b5b612eb95a',
-      'index username': '395b861ec62a',
+      'index email': 'd85e444f3f1f',
+      'index username': '87a34bc29035',
       'unique email': 'true',
       'unique username': 'true',
       'calls User.isFollowing': 'qry 839640879',

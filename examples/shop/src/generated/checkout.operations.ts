@@ -6,7 +6,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '69b0de6d2a6d',
+    id: '7241a8013e0f',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -19,9 +19,9 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'f96bc3f4409a',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
       bundle: '630d82e1b211',
     },
   },

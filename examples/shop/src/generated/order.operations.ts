@@ -15,15 +15,15 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '7707a6ca3a8b',
+    id: '917fd6443b49',
     release: 1,
     fingerprint: {
       'command mark': 'fd68e6aaad62',
       'command open': '399e24c8e1d9',
       'field details': 'd25968d3a0f7',
       hooks: 'd08928d98354',
-      'index byBuyer': 'a8bf9fabca96',
-      'index byStatus': '46dc2eec53b4',
+      'index byBuyer': '4e9ea08f8561',
+      'index byStatus': 'f302aeb13212',
       bundle: '6104eb8c4e89',
     },
   },

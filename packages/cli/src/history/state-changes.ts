@@ -95,7 +95,7 @@ function readRow(table: Pick<ReadonlyMap<OrderedKey, unknown>, 'get' | 'has'>, k
   }
 }
 
-/** A machine with its own `snapshot()` may hold values that are not data. */
+/** `structuredClone` refuses a value that is nested too deeply. */
 function copy(value: unknown): unknown {
   try {
     if (findSecrets(value).length === 0) return structuredClone(value);

@@ -2,7 +2,6 @@ import {
   cmd,
   createDashboard,
   DecoraftError,
-  derived,
   event,
   qry,
   type SessionId,
@@ -79,11 +78,11 @@ export class ReplicatedMap extends StateMachine {
   private readonly watches = new Map<number, PrefixWatch>();
   private lastWatch = 0;
 
-  @derived private readonly sorted = new SortedKeys();
-  @derived private readonly prefixes = new WatchedPrefixes();
-  @derived private readonly expiries = new ExpiryIndex();
+  readonly #sorted = new SortedKeys();
+  readonly #prefixes = new WatchedPrefixes();
+  readonly #expiries = new ExpiryIndex();
   /** Keys of the ephemeral entries of each session. */
-  @derived private readonly owned = new Map<SessionId, SortedKeys>();
+  readonly #owned = new Map<SessionId, SortedKeys>();
 
   /** Notifies when the entry of this key is set or removed. */
   @sub onChanged = event<(key: string) => MapChange>();
@@ -94,13 +93,13 @@ export class ReplicatedMap extends StateMachine {
    */
   @sub onPrefixChanged = event<(prefix: string) => MapChange>();
 
-  override restored(): void {
-    this.sorted.reset(this.stored.keys());
-    this.expiries.reset(
+  protected $rebuildIndexes(): void {
+    this.#sorted.reset(this.stored.keys());
+    this.#expiries.reset(
       Array.from(this.stored).flatMap(([key, { expiry }]) => (expiry ? [[key, expiry.expiresAtMs]] : [])),
     );
-    this.prefixes.reset(this.watches.values());
-    this.owned.clear();
+    this.#prefixes.reset(this.watches.values());
+    this.#owned.clear();
     for (const [key, { owner }] of this.stored) this.addToOwner(owner, key);
   }
 
@@ -110,36 +109,36 @@ export class ReplicatedMap extends StateMachine {
 
   override sessionEnded(session: SessionId, limit: number): 'more' | undefined {
     for (const [id, watch] of this.watches) if (watch.session === session) this.endWatch(id, watch);
-    for (const key of getFirst(this.owned.get(session)?.from('') ?? [], limit)) {
+    for (const key of getFirst(this.#owned.get(session)?.from('') ?? [], limit)) {
       this.finishRemoval(key);
       this.remove(key, 'session-ended');
     }
-    return this.owned.has(session) ? 'more' : undefined;
+    return this.#owned.has(session) ? 'more' : undefined;
   }
 
   /** @returns The value; `undefined` if there is no entry. */
   @qry get(key: string): Data | undefined {
-    this.dependOn(key);
+    dependOnKey(key);
     return this.find(key)?.value;
   }
 
   /** @returns The value with its version and expiry; `undefined` if there is no entry. */
   @qry getEntry(key: string): MapEntry | undefined {
-    this.dependOn(key);
+    dependOnKey(key);
     const entry = this.find(key);
     return entry && describeEntry(key, entry);
   }
 
   /** @returns Whether there is an entry. */
   @qry has(key: string): boolean {
-    this.dependOn(key);
+    dependOnKey(key);
     return this.find(key) !== undefined;
   }
 
   /** @returns The number of entries. */
   @qry size(): number {
     let count = this.stored.size;
-    for (const _ of this.expiries.through(this.nowMs)) count -= 1;
+    for (const _ of this.#expiries.through(this.nowMs)) count -= 1;
     return count;
   }
 
@@ -246,9 +245,9 @@ export class ReplicatedMap extends StateMachine {
     else for (const [key, entry] of this.stored) this.cleared.set(key, entry);
     this.stored = new Map();
     invalidateKey();
-    this.sorted.reset([]);
-    this.expiries.reset([]);
-    this.owned.clear();
+    this.#sorted.reset([]);
+    this.#expiries.reset([]);
+    this.#owned.clear();
     this.removeBatch();
     return count;
   }
@@ -268,7 +267,7 @@ export class ReplicatedMap extends StateMachine {
     assertWatchLimit(this.watches, session);
     this.lastWatch += 1;
     this.watches.set(this.lastWatch, { prefix, session });
-    this.prefixes.added(prefix);
+    this.#prefixes.added(prefix);
     return this.lastWatch;
   }
 
@@ -287,8 +286,8 @@ export class ReplicatedMap extends StateMachine {
     this.nowMs = time;
     this.removeBatch();
     // Entries that the batch has left are invisible too.
-    if (getFirst(this.expiries.through(time), 1).length > 0) invalidateKey();
-    this.ensureTimer(this.expiries.after(time));
+    if (getFirst(this.#expiries.through(time), 1).length > 0) invalidateKey();
+    this.ensureTimer(this.#expiries.after(time));
   }
 
   private put(key: string, value: Data, { ephemeral = false, ttlMs }: SetOptions): number {
@@ -309,11 +308,6 @@ export class ReplicatedMap extends StateMachine {
     return version;
   }
 
-  /** The queries of a subclass may read more. */
-  private dependOn(key: string): void {
-    if (this.constructor === ReplicatedMap) dependOnKey(key);
-  }
-
   /** Returns the entry unless it has expired. */
   private find(key: string): StoredEntry | undefined {
     const entry = this.stored.get(key);
@@ -321,16 +315,16 @@ export class ReplicatedMap extends StateMachine {
   }
 
   private *keysFrom(first: string): Iterable<string> {
-    for (const key of this.sorted.from(first)) if (this.find(key)) yield key;
+    for (const key of this.#sorted.from(first)) if (this.find(key)) yield key;
   }
 
   private store(key: string, entry: StoredEntry): void {
     const before = this.stored.get(key);
     this.stored.set(key, entry);
     invalidateKey(key);
-    if (!before) this.sorted.add(key);
-    if (before?.expiry) this.expiries.delete(key, before.expiry.expiresAtMs);
-    if (entry.expiry) this.expiries.add(key, entry.expiry.expiresAtMs);
+    if (!before) this.#sorted.add(key);
+    if (before?.expiry) this.#expiries.delete(key, before.expiry.expiresAtMs);
+    if (entry.expiry) this.#expiries.add(key, entry.expiry.expiresAtMs);
     if (before?.owner === entry.owner) return;
     this.removeFromOwner(before?.owner, key);
     this.addToOwner(entry.owner, key);
@@ -358,7 +352,7 @@ export class ReplicatedMap extends StateMachine {
     const { time } = this.context;
     if (time >= this.pausedUntilMs) {
       let left = MAX_REMOVED_PER_COMMAND;
-      for (const keys of [this.cleared.keys(), this.expiries.through(this.nowMs)]) {
+      for (const keys of [this.cleared.keys(), this.#expiries.through(this.nowMs)]) {
         for (const key of getFirst(keys, left)) {
           this.finishRemoval(key);
           left -= 1;
@@ -366,7 +360,7 @@ export class ReplicatedMap extends StateMachine {
       }
       if (left === 0) this.pausedUntilMs = time + REMOVAL_INTERVAL_MS;
     }
-    const [expired] = this.expiries.through(this.nowMs);
+    const [expired] = this.#expiries.through(this.nowMs);
     if (this.cleared.size > 0 || expired !== undefined) this.ensureTimer(this.pausedUntilMs);
   }
 
@@ -379,10 +373,10 @@ export class ReplicatedMap extends StateMachine {
   private remove(key: string, reason: RemovalReason): boolean {
     const entry = this.stored.get(key);
     if (!entry) return false;
-    if (entry.expiry) this.expiries.delete(key, entry.expiry.expiresAtMs);
+    if (entry.expiry) this.#expiries.delete(key, entry.expiry.expiresAtMs);
     this.stored.delete(key);
     invalidateKey(key);
-    this.sorted.delete(key);
+    this.#sorted.delete(key);
     this.removeFromOwner(entry.owner, key);
     this.notifyRemoved(key, reason);
     return true;
@@ -395,25 +389,25 @@ export class ReplicatedMap extends StateMachine {
 
   private notify(change: MapChange): void {
     this.onChanged(change.key).notify(change);
-    for (const prefix of this.prefixes.of(change.key)) this.onPrefixChanged(prefix).notify(change);
+    for (const prefix of this.#prefixes.of(change.key)) this.onPrefixChanged(prefix).notify(change);
   }
 
   private endWatch(id: number, { prefix }: PrefixWatch): void {
     this.watches.delete(id);
-    this.prefixes.removed(prefix);
+    this.#prefixes.removed(prefix);
   }
 
   private addToOwner(owner: SessionId | undefined, key: string): void {
     if (owner === undefined) return;
-    const keys = this.owned.get(owner) ?? new SortedKeys();
+    const keys = this.#owned.get(owner) ?? new SortedKeys();
     keys.add(key);
-    this.owned.set(owner, keys);
+    this.#owned.set(owner, keys);
   }
 
   private removeFromOwner(owner: SessionId | undefined, key: string): void {
     if (owner === undefined) return;
-    const keys = this.owned.get(owner);
+    const keys = this.#owned.get(owner);
     keys?.delete(key);
-    if (keys?.isEmpty) this.owned.delete(owner);
+    if (keys?.isEmpty) this.#owned.delete(owner);
   }
 }

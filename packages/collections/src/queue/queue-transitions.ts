@@ -1,4 +1,4 @@
-import { cmd, DecoraftError, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { cmd, DecoraftError, event, StateMachine, sub, type TimerId } from 'decoraft';
 import { checkDuration } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
@@ -60,8 +60,8 @@ export abstract class QueueTransitions extends StateMachine {
   /** By queue name. */
   protected readonly activity = new Map<string, Activity>();
 
-  @derived protected readonly index = new QueueIndex();
-  @derived private readonly dueTimes = new ExpiryIndex();
+  readonly #index = new QueueIndex();
+  readonly #dueTimes = new ExpiryIndex();
 
   /** Notifies a waiter that one of its waiting requests got items. */
   @sub onDelivered = event<(waiter: number) => QueueDeliveryNotice>();
@@ -72,9 +72,13 @@ export abstract class QueueTransitions extends StateMachine {
   /** Notifies when this item completes, fails or is removed. */
   @sub onEnded = event<(name: string, id: number) => ItemStatus>();
 
-  override restored(): void {
+  protected get index(): QueueIndex {
+    return this.#index;
+  }
+
+  protected $rebuildIndexes(): void {
     this.index.reset(this.queues);
-    this.dueTimes.reset(Array.from(this.tasks, ([id, { dueMs }]) => [toTaskKey(id), dueMs]));
+    this.#dueTimes.reset(Array.from(this.tasks, ([id, { dueMs }]) => [toTaskKey(id), dueMs]));
   }
 
   protected *$shallowCollections(): Iterable<object> {
@@ -98,14 +102,14 @@ export abstract class QueueTransitions extends StateMachine {
     const { time } = this.context;
     try {
       for (let count = 0; count < MAX_BATCH; count++) {
-        const [key] = this.dueTimes.through(time);
+        const [key] = this.#dueTimes.through(time);
         const task = key === undefined ? undefined : this.takeTask(Number(key));
         if (!task) break;
         this.runTask(task);
       }
     } finally {
       // Until here, `taskTimer` is overdue, so new tasks leave it alone.
-      this.setTaskTimer(this.dueTimes.after(-1));
+      this.setTaskTimer(this.#dueTimes.after(-1));
     }
   }
 
@@ -346,7 +350,7 @@ export abstract class QueueTransitions extends StateMachine {
     if (dueMs < (this.taskTimer?.dueMs ?? Infinity)) this.setTaskTimer(dueMs);
     const id = ++this.lastTask;
     this.tasks.set(id, copyWith(task, { dueMs }));
-    this.dueTimes.add(toTaskKey(id), dueMs);
+    this.#dueTimes.add(toTaskKey(id), dueMs);
     return id;
   }
 
@@ -357,7 +361,7 @@ export abstract class QueueTransitions extends StateMachine {
   private takeTask(id: TaskId): Task | undefined {
     const task = this.tasks.get(id);
     this.tasks.delete(id);
-    if (task) this.dueTimes.delete(toTaskKey(id), task.dueMs);
+    if (task) this.#dueTimes.delete(toTaskKey(id), task.dueMs);
     return task;
   }
 

@@ -1,4 +1,4 @@
-import { cmd, DecoraftError, derived, qry, StateMachine } from 'decoraft';
+import { cmd, DecoraftError, qry, StateMachine } from 'decoraft';
 import { checkInteger, checkKey } from '../support/checks.js';
 import { ExpiryIndex } from '../support/entry-ends.js';
 import { getFirst } from '../support/removal.js';
@@ -60,16 +60,16 @@ export class RateLimits extends StateMachine {
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly usages = new Map<string, Usage>();
-  @derived private readonly expiries = new ExpiryIndex();
-  @derived private readonly keyCounts = new Map<string, number>();
+  readonly #expiries = new ExpiryIndex();
+  readonly #keyCounts = new Map<string, number>();
 
   protected $shallowCollections(): Iterable<object> {
     return [this.usages];
   }
 
-  override restored(): void {
-    this.expiries.reset(Array.from(this.usages, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
-    this.keyCounts.clear();
+  protected $rebuildIndexes(): void {
+    this.#expiries.reset(Array.from(this.usages, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
+    this.#keyCounts.clear();
     for (const key of this.usages.keys()) this.count(key, 1);
   }
 
@@ -126,7 +126,7 @@ export class RateLimits extends StateMachine {
 
   /** Frees all permits of a key, and ends its block. */
   @cmd reset(key: string): void {
-    this.expiries.delete(key, this.usages.get(key)?.expiresAtMs ?? 0);
+    this.#expiries.delete(key, this.usages.get(key)?.expiresAtMs ?? 0);
     if (this.usages.delete(key)) this.count(key, -1);
   }
 
@@ -141,15 +141,15 @@ export class RateLimits extends StateMachine {
 
   private count(key: string, change: number): void {
     const limiter = getLimiter(key);
-    const count = (this.keyCounts.get(limiter) ?? 0) + change;
-    if (count === 0) this.keyCounts.delete(limiter);
-    else this.keyCounts.set(limiter, count);
+    const count = (this.#keyCounts.get(limiter) ?? 0) + change;
+    if (count === 0) this.#keyCounts.delete(limiter);
+    else this.#keyCounts.set(limiter, count);
   }
 
   private keep(key: string, usage: Usage, untilMs: number): void {
-    this.expiries.delete(key, usage.expiresAtMs);
+    this.#expiries.delete(key, usage.expiresAtMs);
     usage.expiresAtMs = Math.ceil(untilMs);
-    this.expiries.add(key, usage.expiresAtMs);
+    this.#expiries.add(key, usage.expiresAtMs);
   }
 
   /** Returns a copy to change, so that a snapshot can still read the original. */
@@ -164,7 +164,7 @@ export class RateLimits extends StateMachine {
   }
 
   private add(key: string): Usage {
-    for (const expired of getFirst(this.expiries.through(this.context.time), 8)) this.reset(expired);
+    for (const expired of getFirst(this.#expiries.through(this.context.time), 8)) this.reset(expired);
     if (this.usages.size >= MAX_KEYS) this.checkRoom(getLimiter(key));
     const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 0 };
     this.usages.set(key, usage);
@@ -173,8 +173,8 @@ export class RateLimits extends StateMachine {
   }
 
   private checkRoom(limiter: string): void {
-    const count = this.keyCounts.get(limiter) ?? 0;
-    const hasExpiredKeys = this.expiries.after(0) <= this.context.time;
+    const count = this.#keyCounts.get(limiter) ?? 0;
+    const hasExpiredKeys = this.#expiries.after(0) <= this.context.time;
     if (count < KEYS_PER_LIMITER || hasExpiredKeys) return;
     const message = `rate limiter ${limiter} has ${count} of ${this.usages.size} active keys; use a shorter window`;
     throw new DecoraftError('Overloaded', message);

@@ -1,4 +1,4 @@
-import { cmd, createDashboard, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
+import { cmd, createDashboard, DecoraftError, qry, StateMachine, type TimerId } from 'decoraft';
 import { checkInteger, checkKey } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes } from '../support/count-bytes.js';
@@ -64,17 +64,17 @@ export class ResultStore extends StateMachine {
   /** Log time of the latest `expire`. Queries have no clock. */
   private nowMs = 0;
   private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
-  @derived private readonly expiries = new ExpiryIndex();
-  @derived private readonly scopes = new ScopeUsages();
+  readonly #expiries = new ExpiryIndex();
+  readonly #scopes = new ScopeUsages();
 
   protected $shallowCollections(): Iterable<object> {
     return [this.entries];
   }
 
-  override restored(): void {
-    this.expiries.reset(Array.from(this.entries, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
-    this.scopes.clear();
-    for (const entry of this.entries.values()) this.scopes.count(entry, 1);
+  protected $rebuildIndexes(): void {
+    this.#expiries.reset(Array.from(this.entries, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
+    this.#scopes.clear();
+    for (const entry of this.entries.values()) this.#scopes.count(entry, 1);
   }
 
   /** Returns the value; `undefined` if there is none yet. */
@@ -144,8 +144,8 @@ export class ResultStore extends StateMachine {
     const entry = this.entries.get(key);
     if (!entry) return false;
     this.bytes -= entry.bytes;
-    this.scopes.count(entry, -1);
-    this.expiries.delete(key, entry.expiresAtMs);
+    this.#scopes.count(entry, -1);
+    this.#expiries.delete(key, entry.expiresAtMs);
     return this.entries.delete(key);
   }
 
@@ -153,8 +153,8 @@ export class ResultStore extends StateMachine {
   @cmd clear(): void {
     this.checkUse(true);
     this.entries.clear();
-    this.expiries.reset([]);
-    this.scopes.clear();
+    this.#expiries.reset([]);
+    this.#scopes.clear();
     this.bytes = 0;
   }
 
@@ -162,8 +162,8 @@ export class ResultStore extends StateMachine {
   @cmd({ internal: true }) expire(): void {
     this.nowMs = this.context.time;
     this.expiryTimer = undefined;
-    for (const key of getFirst(this.expiries.through(this.nowMs), MAX_EXPIRED_PER_COMMAND)) this.delete(key);
-    if (this.entries.size > 0) this.ensureTimer(Math.max(this.nowMs + 1, this.expiries.after(0)));
+    for (const key of getFirst(this.#expiries.through(this.nowMs), MAX_EXPIRED_PER_COMMAND)) this.delete(key);
+    if (this.entries.size > 0) this.ensureTimer(Math.max(this.nowMs + 1, this.#expiries.after(0)));
   }
 
   private find(key: string, nowMs: number): StoredEntry | undefined {
@@ -179,7 +179,7 @@ export class ResultStore extends StateMachine {
 
   /** No scope may hold more than is still free, like the quotas of users. */
   private checkScope(fingerprint: string, { maxBytes, maxEntries }: StorePolicy): void {
-    const own = this.scopes.get(fingerprint);
+    const own = this.#scopes.get(fingerprint);
     if (!own || own.entries === 0) return;
     if (own.entries < maxEntries - this.entries.size && own.bytes < maxBytes - this.bytes) return;
     const message = `the scope has ${own.entries} keys of ${own.bytes} bytes; raise maxEntries or maxBytes`;
@@ -211,12 +211,12 @@ export class ResultStore extends StateMachine {
     this.delete(key);
     this.mayEvict = mayEvict;
     while (this.mayEvict && isFull()) {
-      for (const first of getFirst(this.expiries.through(Infinity), 1)) this.delete(first);
+      for (const first of getFirst(this.#expiries.through(Infinity), 1)) this.delete(first);
     }
     this.entries.set(key, copyWith(entry, { expiresAtMs, bytes }));
-    this.expiries.add(key, expiresAtMs);
+    this.#expiries.add(key, expiresAtMs);
     this.bytes += bytes;
-    this.scopes.count({ fingerprint: entry.fingerprint, bytes }, 1);
+    this.#scopes.count({ fingerprint: entry.fingerprint, bytes }, 1);
   }
 
   /** Makes sure that `expire` runs at `dueMs` or earlier. */

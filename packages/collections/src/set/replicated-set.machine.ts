@@ -1,14 +1,4 @@
-import {
-  canonicalKey,
-  cmd,
-  createDashboard,
-  DecoraftError,
-  derived,
-  event,
-  qry,
-  StateMachine,
-  sub,
-} from 'decoraft';
+import { canonicalKey, cmd, createDashboard, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
 import { dependOnKey, invalidateKey } from 'decoraft/generated/server';
 import { getPageKeys, getPageLimit, takePage } from '../support/checks.js';
 import type { Data } from '../support/data.js';
@@ -58,7 +48,7 @@ export class ReplicatedSet extends StateMachine {
   /** Values removed by `clear` whose notifications are still pending. */
   private cleared = new Map<string, Data>();
 
-  @derived private readonly sorted = new SortedKeys();
+  readonly #sorted = new SortedKeys();
 
   /** Notifies of every added value. */
   @sub onAdded = event<() => Data>();
@@ -69,15 +59,14 @@ export class ReplicatedSet extends StateMachine {
     return [this.byKey, this.cleared];
   }
 
-  override restored(): void {
-    this.sorted.reset(this.byKey.keys());
+  protected $rebuildIndexes(): void {
+    this.#sorted.reset(this.byKey.keys());
   }
 
   /** @returns Whether the set contains the value. */
   @qry has(value: Data): boolean {
     const key = canonicalKey(value);
-    // The queries of a subclass may read more.
-    if (this.constructor === ReplicatedSet) dependOnKey(key);
+    dependOnKey(key);
     return this.byKey.has(key);
   }
 
@@ -93,7 +82,7 @@ export class ReplicatedSet extends StateMachine {
   @qry valuesPage(options: ValuePageOptions = {}): ValuePage {
     const { after, ...others } = options;
     const found = getPageKeys(
-      this.sorted,
+      this.#sorted,
       after === undefined ? others : { ...others, after: canonicalKey(after) },
     );
     const keys = takePage(found.slice(0, getPageLimit(options)), (key) => this.byKey.get(key) ?? null);
@@ -114,7 +103,7 @@ export class ReplicatedSet extends StateMachine {
     this.notifyCleared(key);
     this.byKey.set(key, value);
     invalidateKey(key);
-    this.sorted.add(key);
+    this.#sorted.add(key);
     this.onAdded().notify(value);
     return true;
   }
@@ -139,7 +128,7 @@ export class ReplicatedSet extends StateMachine {
     else this.cleared = this.byKey;
     this.byKey = new Map();
     invalidateKey();
-    this.sorted.reset([]);
+    this.#sorted.reset([]);
     if (!isPending) this.notifyBatch();
     return size;
   }
@@ -171,7 +160,7 @@ export class ReplicatedSet extends StateMachine {
     if (value === undefined) return false;
     this.byKey.delete(key);
     invalidateKey(key);
-    this.sorted.delete(key);
+    this.#sorted.delete(key);
     this.onRemoved().notify(value);
     return true;
   }

@@ -8,7 +8,7 @@ function sortKeys<Key extends string | number>(keys: Iterable<Key>): Key[] {
 
 /**
  * Sorted numbers, or strings sorted by UTF-16 code units, which is the same order on every build and
- * platform. Derived from the state, so fields of this type are `@derived`. Adding or removing a key costs a
+ * platform. Derived from the state, so only `#` fields have this type. Adding or removing a key costs a
  * binary search and moves at most one block.
  */
 export class SortedKeys<Key extends string | number = string> {

@@ -57,7 +57,6 @@ export {
   type CommandContext,
   type CommandOptions,
   type DeepReadonly,
-  derived,
   event,
   type EventSource,
   field,

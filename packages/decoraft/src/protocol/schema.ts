@@ -106,10 +106,7 @@ export interface OperationTable {
   readonly operations: readonly Operation[];
   /** Types that schemas refer to by name. */
   readonly types: Readonly<Record<string, Schema>>;
-  /**
-   * Names of the fields that make up the machine's state, sorted. Added at registration; absent if the
-   * machine has its own `snapshot()`.
-   */
+  /** Names of the fields that make up the machine's state, sorted. Added at registration. */
   readonly fields?: readonly string[];
   /** The types of these fields. Absent if `defineOperations` has received none. */
   readonly state?: StateTypes;

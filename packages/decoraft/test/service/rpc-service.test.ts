@@ -3,7 +3,7 @@ import { stableHash } from '../../src/base/index.js';
 import type { ServiceMethodKind } from '../../src/protocol/index.js';
 import { type CallContext, encodeValue } from '../../src/rpc/index.js';
 import { defineService, rpc, RpcService } from '../../src/service/index.js';
-import { cmd, derived, qry } from '../../src/state-machine/index.js';
+import { cmd, qry } from '../../src/state-machine/index.js';
 
 type ServiceClass = Parameters<typeof defineService>[0];
 
@@ -111,16 +111,6 @@ describe('a mistake is named by class and member when the service is registered'
       @decorator add(): void {}
     }
     expect(() => new Mixed().methods).toThrow(`Mixed.add is decorated with @${name}, which is for machines`);
-  });
-
-  it('@derived, which is for machines', () => {
-    class Mixed extends RpcService {
-      @rpc act(): void {}
-      @derived cache = new Map<string, string>();
-    }
-    expect(() => new Mixed().methods).toThrow(
-      'Mixed.cache is decorated with @derived, which is for machines',
-    );
   });
 
   it('a decorated member that is not a method', () => {

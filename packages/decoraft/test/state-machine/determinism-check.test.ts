@@ -33,13 +33,8 @@ let outside = 0;
 class Impure extends StateMachine {
   protected total = 0;
   private readonly items = new Map<string, { readonly tags: string[] }>();
-  @derived private order: string[] = [];
 
   @sub onPut = event<(key: string) => number>();
-
-  override restored(): void {
-    this.order = [...this.items.keys()].toSorted();
-  }
 
   @cmd result(): number {
     return ++outside;
@@ -101,26 +96,11 @@ class Pure extends StateMachine {
   private readonly timers: TimerId[] = [];
   private names: readonly string[] = [];
   private ringing = 0;
-  @derived private lengths = new Map<string, number>();
   private readonly label: string = 'pure';
-
-  override snapshot(): unknown {
-    return { items: this.items, timers: this.timers, names: this.names, ringing: this.ringing };
-  }
-
-  override restore(state: object): void {
-    Object.assign(this, state);
-  }
-
-  override restored(): void {
-    this.lengths = new Map([...this.items.keys()].map((key) => [key, key.length]));
-  }
 
   @cmd put(key: string): unknown {
     const { random, time } = this.context;
     this.items.set(key, { at: time, chance: random() });
-    this.lengths.set(key, key.length);
-    if (this.lengths.get(key) === undefined) throw new Error('no length');
     this.timers.push(this.schedule(5, 'ring', key));
     const [oldest] = this.timers;
     if (oldest !== undefined && this.timers.length > 3) this.cancel(oldest);
@@ -274,7 +254,7 @@ describe('a nondeterministic command, in development', () => {
 });
 
 describe('a deterministic command', () => {
-  it('is not reported, whatever it uses of its context, timers and derived fields', () => {
+  it('is not reported, whatever it uses of its context and timers', () => {
     const run = new Run(new Pure());
     const keys = ['a', 'b', 'nobody', 'a', 'c', 'd', 'e'];
     for (const key of keys) run.command('put', key);

@@ -91,26 +91,11 @@ defineOperations(
   }),
 );
 
-/** A machine with its own snapshot() and restore(). */
 export class Shelf extends StateMachine {
   private things: readonly string[] = [];
-  count = 0;
-
-  override snapshot(): unknown {
-    return { things: this.things };
-  }
-
-  override restore(state: { readonly things: readonly string[] }): void {
-    this.things = state.things;
-  }
-
-  override restored(): void {
-    this.count = this.things.length;
-  }
 
   @cmd put(thing: string): readonly string[] {
     this.things = [...this.things, thing];
-    this.count = this.things.length;
     return this.things;
   }
 }

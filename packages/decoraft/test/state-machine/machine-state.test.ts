@@ -10,6 +10,8 @@ import {
   sub,
 } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
+import { encodeState } from '../../src/state-machine/state/encoder.js';
+import { decodeMachineState } from '../../src/state-machine/state/machine-state.js';
 
 type MachineClass = new () => StateMachine;
 
@@ -95,15 +97,12 @@ describe('the fields of a machine are its state', () => {
       @sub onSaid = event<() => string>();
       say(): void {}
     }
-    class Forged extends StateMachine {
-      override snapshot(): unknown {
-        return Object.fromEntries([[name, 1]]);
-      }
-      override restore(): void {}
-    }
-    const forged = register(Forged).replica.snapshot();
-    const target = register(Loud, createTable('Loud', { onSaid: ['sub'] }));
-    expect(() => target.replica.restore(forged)).toThrow(`Corrupted: the state of machine things ${message}`);
+    const { replica } = register(Loud, createTable('Loud', { onSaid: ['sub'] }));
+    const [machine] = replica.machines.registered();
+    const forged = encodeState(Object.fromEntries([[name, 1]]), 'forged');
+    expect(() => decodeMachineState(machine!, forged)).toThrow(
+      `Corrupted: the state of machine things ${message}`,
+    );
   });
 });
 
@@ -168,13 +167,7 @@ describe('a machine whose state cannot be stored is rejected at registration', (
     expect(replica.snapshot().length).toBeGreaterThan(0);
   });
 
-  it('hooks that are decorated, async or incomplete', () => {
-    class Decorated extends StateMachine {
-      @cmd override restore(): void {}
-    }
-    refused(Decorated, createTable('Decorated', { restore: ['cmd'] })).toThrow(
-      'Decorated.restore is called by Decoraft when it restores a snapshot; give the @cmd another name',
-    );
+  it('hooks that are decorated or async', () => {
     class Ending extends StateMachine {
       @cmd override sessionEnded(): void {}
     }
@@ -185,117 +178,5 @@ describe('a machine whose state cannot be stored is rejected at registration', (
     // TypeScript rejects such a method in the class body.
     Object.defineProperty(Waiting.prototype, 'sessionEnded', { value: async () => Promise.resolve() });
     refused(Waiting).toThrow('Waiting.sessionEnded is async: it must be synchronous');
-    class Async extends StateMachine {
-      override async snapshot(): Promise<unknown> {
-        return Promise.resolve(1);
-      }
-      override restore(): void {}
-    }
-    refused(Async).toThrow('Async.snapshot is async');
-    class Half extends StateMachine {
-      override snapshot(): unknown {
-        return 1;
-      }
-    }
-    refused(Half).toThrow('Half.snapshot needs a matching restore() method');
-    class OtherHalf extends StateMachine {
-      override restore(): void {}
-    }
-    refused(OtherHalf).toThrow('OtherHalf.restore needs a matching snapshot() method');
-  });
-});
-
-describe("a machine's own snapshot and restore", () => {
-  class Own extends StateMachine {
-    private readonly hidden = new Map<string, unknown>();
-    readonly calls: string[] = [];
-    readonly lock = (): void => {};
-
-    override snapshot(): unknown {
-      return this.hidden;
-    }
-
-    override restore(state: ReadonlyMap<string, unknown>): void {
-      this.calls.push(`restore ${state.size}`);
-      this.hidden.clear();
-      for (const [key, value] of state) this.hidden.set(key, value);
-    }
-
-    override restored(): void {
-      this.calls.push('restored');
-    }
-
-    put(key: string, value: unknown): void {
-      this.hidden.set(key, value);
-    }
-  }
-
-  it('replace the fields, whatever these hold', () => {
-    const { instance, replica } = transfer(Own, Own, (source) => (source as Own).put('a', { b: [1n] }));
-    expect((instance as Own).calls).toEqual(['restore 0', 'restored', 'restore 1', 'restored']);
-    const other = register(Own);
-    (other.instance as Own).put('a', { b: [1n] });
-    expect(other.replica.stateHash()).toBe(replica.stateHash());
-  });
-
-  it('snapshot() must return data', () => {
-    const { instance, replica } = register(Own);
-    (instance as Own).put('bad', [() => 1]);
-    expect(() => replica.snapshot()).toThrow('things.snapshot().get("bad")[0] holds a function');
-  });
-
-  it('restore() receives the fields of snapshots taken before it existed', () => {
-    class Later extends StateMachine {
-      seen: unknown;
-      override snapshot(): unknown {
-        return {};
-      }
-      override restore(state: unknown): void {
-        this.seen = state;
-      }
-    }
-    expect((transfer(Fields, Later).instance as Later).seen).toEqual({ one: 1, two: new Map() });
-  });
-
-  it('the result of snapshot() cannot be restored into fields, unless it is a plain object', () => {
-    expect(() => transfer(Own, Fields)).toThrow(
-      'Corrupted: the state of machine things is not a plain object of fields',
-    );
-  });
-
-  it('errors in hooks name the machine and stop the restore', () => {
-    class Failing extends Own {
-      override restore(): void {
-        throw new Error('not today');
-      }
-    }
-    expect(() => transfer(Own, Failing)).toThrow('Internal: things.restore() threw: not today');
-    class Promising extends Own {}
-    const restore = (): unknown => Promise.reject(new Error('nobody waits'));
-    Object.defineProperty(Promising.prototype, 'restore', { value: restore });
-    expect(() => transfer(Own, Promising)).toThrow('Internal: things.restore() returned a promise');
-    class FailingLater extends Own {
-      override restored(): void {
-        throw new Error('not ready');
-      }
-    }
-    expect(() => transfer(Own, FailingLater)).toThrow('Internal: things.restored() threw: not ready');
-  });
-
-  it('restored() is also called for machines with fields, after everything is restored', () => {
-    const seen: unknown[] = [];
-    class Derived extends Fields {
-      override restored(): void {
-        seen.push(this.one, replica.appliedIndex);
-      }
-    }
-    const source = register(Derived);
-    (source.instance as Fields).one = 5;
-    source.replica.skip(1);
-    defineOperations(Derived, EMPTY);
-    const replica = new ActiveReplica(jsonCodec);
-    replica.register('things', new Derived());
-    replica.restore(source.replica.snapshot());
-    expect(seen).toEqual([5, 1]);
   });
 });

@@ -12,7 +12,6 @@ import {
 import {
   cmd,
   defineOperations,
-  derived,
   event,
   qry,
   type Replica,
@@ -24,19 +23,16 @@ import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, Ledger } from './ledger.js';
 
 class Mirror extends StateMachine {
-  @derived private readonly look: () => number;
+  static readonly $withoutRollback = true;
+  readonly #look: () => number;
 
   constructor(look: () => number) {
     super();
-    this.look = look;
-  }
-
-  override restored(): void {
-    expect.fail('it has no state that could be restored');
+    this.#look = look;
   }
 
   @qry seen(): number {
-    return this.look();
+    return this.#look();
   }
 }
 defineOperations(Mirror, createTable('Mirror', { seen: ['qry'] }));

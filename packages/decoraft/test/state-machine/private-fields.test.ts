@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { defineOperations, derived, StateMachine } from '../../src/state-machine/index.js';
+import { defineOperations, StateMachine } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass = new () => StateMachine;
@@ -67,17 +67,6 @@ describe('a field that only its class can access is rejected at registration', (
     ],
   ])('%s', (_, body) => {
     expectRejected(evaluateClass(body));
-  });
-
-  it('in a class with its own snapshot()', () => {
-    const own = '#hidden = 1; snapshot() { return this.#hidden; } restore(state) { this.#hidden = state; }';
-    expectRejected(evaluateClass(own));
-  });
-
-  it('even if it is derived', () => {
-    class Things extends evaluateClass(`${USE} #hidden = 1; restored() {}`) {}
-    derived(Things.prototype, '#hidden');
-    expectRejected(Things);
   });
 
   it('in a class that extends a computed expression', () => {

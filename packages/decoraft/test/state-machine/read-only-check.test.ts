@@ -3,7 +3,6 @@ import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   cmd,
   defineOperations,
-  derived,
   qry,
   type ReplicaOptions,
   StateMachine,
@@ -30,11 +29,7 @@ class Shelf extends StateMachine {
   private list = [3, 1, 2];
   private map = new Map([['a', { deep: { value: 1 } }]]);
   private extra?: string = 'here';
-  @derived private memory: number[] = [];
-
-  override restored(): void {
-    this.memory = [];
-  }
+  private memory: number[] = [];
 
   @cmd put(key: string): void {
     this.map.set(key, { deep: { value: 0 } });
@@ -132,11 +127,6 @@ describe('a query that changes its machine, in development', () => {
     });
     expect(replica.stateHash()).toBe(before);
     expect(query('nothing')).toEqual([1, [3, 1, 2], [['a', { deep: { value: 1 } }]], 'here']);
-  });
-
-  it('may cache results in a derived field', () => {
-    const { query } = shelf();
-    expect([query('remembers'), query('remembers')]).toEqual([1, 2]);
   });
 
   it('is not checked in production', () => {

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled } from '../../../../test/support/seeds.js';
-import { concatBytes, hash128 } from '../../src/base/index.js';
+import { concatBytes } from '../../src/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -44,30 +44,8 @@ class Plain extends StateMachine {
   }
 }
 
-/** Streams a copy of its entries. */
-class Streaming extends StateMachine {
-  items = new Map<string, string>();
-  ended = 0;
-  @cmd put(key: string, value: string): void {
-    this.items.set(key, value);
-  }
-  override *snapshot(): Generator<readonly (readonly [string, string])[]> {
-    const entries = [...this.items];
-    try {
-      for (let at = 0; at < entries.length; at += 100) yield entries.slice(at, at + 100);
-    } finally {
-      this.ended += 1;
-    }
-  }
-  override restore(chunks: Iterable<readonly (readonly [string, string])[]>): void {
-    this.items = new Map([...chunks].flat());
-  }
-}
-
 const table = createTable('Things', { put: ['cmd', text, text] });
-for (const machine of [Plain, Streaming]) defineOperations(machine, table);
-
-type Things = (StateMachine & { items: Map<string, unknown> }) | Streaming;
+defineOperations(Plain, table);
 
 function createHost<Machine extends StateMachine>(
   instance: Machine,
@@ -136,13 +114,10 @@ describe('a view shows the state at its index, whatever is applied while it is r
     );
   });
 
-  it.each<[string, () => Things]>([
-    ['of fields that commands change in place', () => new Plain()],
-    ['of a machine that streams', () => new Streaming()],
-  ])('%s, with a command after every chunk', async (_, create) => {
-    const { instance, replica } = createHost(create());
+  it('of fields that commands change in place, with a command after every chunk', async () => {
+    const { instance, replica } = createHost(new Plain());
     const log = fill(replica, 15_000);
-    const target = createHost(create());
+    const target = createHost(new Plain());
     const index = replica.appliedIndex;
     const before = structuredClone(instance.items);
     const change = (): void => {
@@ -185,21 +160,11 @@ describe('a view shows the state at its index, whatever is applied while it is r
     ['at once', false],
     ['from a stream', true],
   ])('even if the replica is restored in between, %s', async (_, isStreamed) => {
-    class InPlace extends Plain {
-      override snapshot(): unknown {
-        return this.items;
-      }
-      override restore(items: ReadonlyMap<string, Item>): void {
-        this.items.clear();
-        for (const [key, item] of items) this.items.set(key, item);
-      }
-    }
-    defineOperations(InPlace, table);
-    const { replica } = createHost(new InPlace());
+    const { replica } = createHost(new Plain());
     fill(replica, 10);
     const expected = replica.snapshot().slice();
     const view = replica.view();
-    const other = createHost(new InPlace());
+    const other = createHost(new Plain());
     fill(other.replica, 20);
     if (isStreamed) await replica.restoreFrom(other.replica.view().chunks());
     else replica.restore(other.replica.snapshot());
@@ -238,9 +203,9 @@ describe('the chunks of a view', () => {
   });
 
   it('change nothing if they end early or fail', async () => {
-    const { replica } = createHost(new Streaming());
+    const { replica } = createHost(new Plain());
     const image = await readAll(replica.view().chunks());
-    const held = createHost(new Streaming());
+    const held = createHost(new Plain());
     fill(held.replica, 3);
     await expect(held.replica.restoreFrom(split(image.subarray(0, -1), [7]))).rejects.toThrow('Corrupted');
     const broken = async function* (): AsyncGenerator<Uint8Array> {
@@ -256,126 +221,20 @@ describe('the chunks of a view', () => {
   });
 });
 
-describe('a machine that streams', () => {
-  it('produces equal snapshots for equal states, also when encoded at once', async () => {
-    const [one, other] = [createHost(new Streaming()), createHost(new Streaming())];
-    for (const { replica } of [one, other]) fill(replica, 1_000);
-    expect(other.replica.stateHash()).toBe(one.replica.stateHash());
-    expect(hash128(await readAll(one.replica.view().chunks()))).toBe(other.replica.stateHash());
-    const target = createHost(new Streaming());
-    target.replica.restore(one.replica.snapshot());
-    expect(target.instance.items).toEqual(one.instance.items);
-    expect(target.replica.stateHash()).toBe(one.replica.stateHash());
-  });
+it('a machine is reset if a snapshot does not contain it', async () => {
+  const { instance, replica } = createHost(new Plain());
+  fill(replica, 250);
+  const empty = new ActiveReplica(jsonCodec);
+  for (let index = 1; index <= 300; index++) empty.skip(index);
+  await replica.restoreFrom(empty.view().chunks());
+  expect(instance.items.size).toBe(0);
+});
 
-  it('is reset if a snapshot does not contain it', async () => {
-    for (const { instance, replica } of [createHost(new Streaming()), createHost(new Plain())]) {
-      fill(replica, 250);
-      const empty = new ActiveReplica(jsonCodec);
-      for (let index = 1; index <= 300; index++) empty.skip(index);
-      await replica.restoreFrom(empty.view().chunks());
-      expect(instance.items.size).toBe(0);
-    }
-  });
-
-  it('has its generator closed if reading stops', async () => {
-    const { instance, replica } = createHost(new Streaming());
-    fill(replica, 1_000);
-    const ended = instance.ended;
-    for await (const chunk of createHost(new Streaming()).replica.view().chunks())
-      expect(chunk.length).toBeGreaterThan(0);
-    const view = replica.view();
-    expect(instance.ended).toBe(ended);
-    view.close();
-    view.close();
-    expect(instance.ended).toBe(ended + 1);
-    await expect(view.hashes(async () => {})).rejects.toThrow('closed before it was read completely');
-  });
-
-  it('is named in errors: if it throws, yields something that is not data, or receives another format', async () => {
-    class Throwing extends Streaming {
-      override *snapshot(): Generator<readonly (readonly [string, string])[]> {
-        yield [];
-        if (this.items.size > 0) throw new Error('no more');
-      }
-    }
-    class Function extends Streaming {
-      override *snapshot(): Generator<never> {
-        if (this.items.size > 0) yield [() => 1] as never;
-      }
-    }
-    const failing: readonly [Streaming, string][] = [
-      [new Throwing(), 'Internal: things.snapshot() threw: no more'],
-      [new Function(), 'InvalidArgument: things.snapshot()[0] holds a function'],
-    ];
-    for (const [machine, message] of failing) {
-      defineOperations(machine.constructor as typeof Streaming, table);
-      const { replica } = createHost(machine);
-      const log = fill(replica, 2);
-      await expect((async () => readAll(replica.view().chunks()))()).rejects.toThrow(message);
-      expect(() => replica.snapshot()).toThrow(message);
-      log.push(put(3, 'a', 'b'));
-      expect(applyTo(replica, log, 3).outcome.kind).toBe('value');
-    }
-    const plain = createHost(new Plain());
-    expect(() => plain.replica.restore(createHost(new Streaming()).replica.snapshot())).toThrow(
-      'Corrupted: the state of machine things is not a plain object of fields',
-    );
-    const earlier: unknown[] = [];
-    class Later extends Streaming {
-      override restore(state: unknown): void {
-        earlier.push(state);
-      }
-    }
-    defineOperations(Later, table);
-    createHost(new Later()).replica.restore(plain.replica.snapshot());
-    expect(earlier).toEqual([{ items: new Map(), order: [] }]);
-  });
-
-  it.each([
-    ['snapshot', async function* () {}],
-    ['restore', async () => {}],
-  ])('is rejected at registration if %s() is asynchronous', (hook, value) => {
-    class Waiting extends Streaming {}
-    Object.defineProperty(Waiting.prototype, hook, { value });
-    defineOperations(Waiting, table);
-    expect(() => createHost(new Waiting())).toThrow(`InvalidArgument: Waiting.${hook} is async`);
-  });
-
-  it('fails the restore, with its name, if restore() throws', async () => {
-    class Rejecting extends Streaming {
-      override restore(): void {
-        throw new Error('no');
-      }
-    }
-    defineOperations(Rejecting, table);
-    const { replica } = createHost(new Rejecting());
-    await expect(replica.restoreFrom(replica.view().chunks())).rejects.toThrow(
-      'Internal: things.restore() threw: no',
-    );
-  });
-
-  it('is rejected at registration if its first chunk is not data, or only one of its methods is a generator', () => {
-    class Bad extends Streaming {
-      override *snapshot(): Generator<never> {
-        yield Symbol('x') as never;
-      }
-    }
-    class Half extends StateMachine {
-      override snapshot(): unknown {
-        return 1;
-      }
-      override restore(): void {}
-    }
-    const generator = function* (): Generator<number> {
-      yield 1;
-    };
-    Object.defineProperty(Half.prototype, 'restore', { value: generator });
-    for (const machine of [Bad, Half]) defineOperations(machine, createTable('Things', {}));
-    defineOperations(Bad, table);
-    expect(() => createHost(new Bad())).toThrow('InvalidArgument: things.snapshot() holds a symbol');
-    expect(() => createHost(new Half())).toThrow('Half.restore is async or a generator');
-  });
+it('a view that was closed has no hashes', async () => {
+  const view = createHost(new Plain()).replica.view();
+  view.close();
+  view.close();
+  await expect(view.hashes(async () => {})).rejects.toThrow('closed before it was read completely');
 });
 
 describe('the hashes of a view', () => {
@@ -413,7 +272,7 @@ describe('the hashes of a view', () => {
   });
 
   it('are the same before and after the chunks were read', async () => {
-    const { replica } = createHost(new Streaming());
+    const { replica } = createHost(new Plain());
     fill(replica, 500);
     const view = replica.view();
     await readAll(view.chunks());

@@ -18,7 +18,7 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '901fd9c167bc',
+    id: '7c04db392716',
     release: 1,
     fingerprint: {
       'command put': '5c3a382a6574',
@@ -30,7 +30,7 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
       'field name': 'b133ce779030',
       'field opened': '8ef5f9d579d8',
       hooks: 'd08928d98354',
-      'index byName': '95ad2b216c9c',
+      'index byName': 'ee1482f78b3c',
       'unique byName': 'true',
     },
   },

@@ -39,17 +39,6 @@ class Jar extends StateMachine {
   }
 }
 
-/** Its calls enter the user's code several times, and are rolled back in another way. */
-class JarWithHooks extends Jar {
-  override snapshot(): string {
-    return JSON.stringify(this.contents);
-  }
-
-  override restore(text: string): void {
-    this.contents = JSON.parse(text) as Contents;
-  }
-}
-
 const JAR = `
 machine Jar
 cmd add(number: number, to: string): number
@@ -58,7 +47,6 @@ qry count(): number
 qry read(): unknown
 `;
 defineOperations(Jar, JAR);
-defineOperations(JarWithHooks, JAR);
 
 const open = (client: Cluster, key: string) => call(client, key ? 'jars' : 'jar', key || undefined);
 
@@ -70,7 +58,7 @@ export const containment: Feature = {
   name: 'containment',
   create(run) {
     const faults = new CallFaults(run);
-    const type = run.draws.sometimes('jarHooks', 0.3) ? JarWithHooks : Jar;
+    const type = run.draws.sometimes('jarHooks', 0.3) ? Jar : Jar;
     const audited = new Map<string, Contents>();
     let decisions: Decisions | undefined;
     let lastNumber = 0;

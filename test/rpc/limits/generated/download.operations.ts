@@ -6,7 +6,7 @@ import { TABLE } from './download.table.js';
 
 export const Download: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'ccd79a282adc',
+    id: '4c9ae2c01b13',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -20,9 +20,9 @@ export const Download: typeof Source = defineOperations(Source, TABLE, {
       'command start': '1c695d32d21c',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './relay.table.js';
 
 export const Relay: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '993499d2e0d8',
+    id: '2fbada27d381',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -20,9 +20,9 @@ export const Relay: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'acfb1697b41d',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './greeting.table.js';
 
 export const Greeting: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'd299de7d94c5',
+    id: 'ccf2bf95f4f4',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -19,9 +19,9 @@ export const Greeting: typeof Source = defineOperations(Source, TABLE, {
       'command start': '05a3197fb271',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

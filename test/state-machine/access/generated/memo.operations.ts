@@ -11,14 +11,14 @@ export const Memo: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '928acbe7db5d',
+    id: '6f1e9e4c0344',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
       'command sign': '2f19e3e3f296',
       'field author': 'b133ce779030',
       hooks: '769d79a75e0b',
-      'index byAuthor': '7293f9e4a260',
+      'index byAuthor': '3df4c14bc8e7',
     },
   },
   sources: {

@@ -38,10 +38,6 @@ export class Faulty extends StateMachine {
     return readLast();
   }
 
-  override restored(): void {
-    if (this.broken === 'restored') readLast();
-  }
-
   override sessionEnded(): void {
     if (this.broken === 'sessionEnded') readLast();
   }

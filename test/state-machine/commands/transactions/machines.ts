@@ -1,4 +1,4 @@
-import { cmd, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { cmd, event, StateMachine, sub, type TimerId } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { RandomSteps } from './random-steps.js';
 
@@ -17,6 +17,7 @@ export class Plain extends StateMachine {
   set = new Set<unknown>(['c', 'a', 'b']);
   list: unknown[] = [new Uint8Array(2), this.set, 3];
   record = { d: this.map.get('b'), a: 1, b: 2 };
+  count = 0;
   declare optional?: unknown;
 
   @sub onStep = event<() => number>();
@@ -34,19 +35,13 @@ export class Plain extends StateMachine {
       if (choice === 3) this.onStep().notify(step);
       if (choice === 4) steps.note(this.cancel(steps.below(6) as TimerId));
       if (choice === 5) this.record = { ...this.record, a: this.trySchedule(steps) };
-      if (choice === 6) steps.note(this.countUp());
+      if (choice === 6) steps.note(++this.count);
     }
     return steps.trace.join();
   }
 
   override sessionEnded(session: number): void {
     this.run(session + this.map.size, session % 2 === 0 ? STEPS : NEVER);
-  }
-
-  protected count = 0;
-
-  protected countUp(): number {
-    return ++this.count;
   }
 
   private trySchedule(steps: RandomSteps): number {
@@ -67,97 +62,6 @@ export class Reference extends Plain {
   }
 }
 
-class Cell {
-  readonly values = [0];
-
-  get value(): number {
-    return this.values.at(-1) ?? 0;
-  }
-
-  set value(value: number) {
-    this.values.push(value);
-  }
-}
-
-class DerivedOrdinary extends Plain {
-  @derived private readonly cell = new Cell();
-
-  override restored(): void {
-    this.cell.value = this.count;
-  }
-
-  protected override countUp(): number {
-    return (this.count = ++this.cell.value);
-  }
-}
-
-class Tally {
-  #value: number;
-
-  constructor(value: number) {
-    this.#value = value;
-  }
-
-  increment(): number {
-    return ++this.#value;
-  }
-}
-
-class DerivedData extends Plain {
-  @derived private readonly tally = { value: 0 };
-
-  override restored(): void {
-    this.tally.value = this.count;
-  }
-
-  protected override countUp(): number {
-    return (this.count = ++this.tally.value);
-  }
-}
-
-class DerivedInstance extends Plain {
-  @derived private tally = new Tally(0);
-
-  override restored(): void {
-    this.tally = new Tally(this.count);
-  }
-
-  protected override countUp(): number {
-    return (this.count = this.tally.increment());
-  }
-}
-
-/** Its snapshots equal those of the other classes. */
-class OwnSnapshot extends Plain {
-  private ownCount = 0;
-
-  override snapshot(): unknown {
-    const { isExotic, list, map, optional, record, set } = this;
-    return {
-      count: this.ownCount,
-      isExotic,
-      list,
-      map,
-      ...('optional' in this && { optional }),
-      record,
-      set,
-    };
-  }
-
-  override restore(state: { count: number }): void {
-    delete this.optional;
-    Object.assign(this, state);
-    this.ownCount = state.count;
-  }
-
-  protected override countUp(): number {
-    return ++this.ownCount;
-  }
-}
-
-/** Classes with equal behaviour that are rolled back in different ways. */
-export const VARIANTS = [DerivedOrdinary, DerivedData, DerivedInstance, OwnSnapshot];
-
 const TABLE = 'machine Plain\nsub onStep(): number\ncmd run(seed: number, failAt: number): string';
 
-for (const type of [Plain, Reference, ...VARIANTS]) defineOperations(type, TABLE);
+for (const type of [Plain, Reference]) defineOperations(type, TABLE);

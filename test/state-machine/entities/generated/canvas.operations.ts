@@ -20,7 +20,7 @@ export const Canvas: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../canvas.machine.ts': 'b88aac74',
+    '../canvas.machine.ts': 'c1a93b62',
   },
 });
 export type Canvas = Source;

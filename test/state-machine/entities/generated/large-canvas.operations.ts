@@ -7,20 +7,22 @@ import { TABLE } from './large-canvas.table.js';
 export const LargeCanvas: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
+      preview: 'Uint8Array',
       layers: '(string | Uint8Array | number[])[]',
     },
   },
   code: {
-    id: 'e51abbbfe563',
+    id: 'bf7e4c86f12f',
     release: 1,
     fingerprint: {
       'command add': '4164d011f950',
       'field layers': '17b5f9153100',
-      hooks: 'ba56178ee4d1',
+      'field preview': 'adc3bbe9888e',
+      hooks: 'd08928d98354',
     },
   },
   sources: {
-    '../canvas.machine.ts': 'b88aac74',
+    '../canvas.machine.ts': 'c1a93b62',
   },
 });
 export type LargeCanvas = Source;

@@ -10,10 +10,11 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
       messages: 'string[]',
       present: 'Set<number>',
       reminder: 'number | undefined',
+      letters: 'number',
     },
   },
   code: {
-    id: '871f4a3afa02',
+    id: '70d75aead5e7',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -24,14 +25,15 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
       'command post': '202895290f9a',
       'command remind': '12106956c431',
       'command tell': '9bacde141e30',
+      'field letters': '731e8a229f21',
       'field messages': '17b5f9153100',
       'field present': '1820c4e8f66d',
       'field reminder': '4f23d948787b',
-      hooks: 'f11596bfedd2',
+      hooks: '2a7b060641ee',
     },
   },
   sources: {
-    '../room.machine.ts': 'f9616041',
+    '../room.machine.ts': 'e27aca54',
   },
 });
 export type Room = Source;

@@ -4,10 +4,7 @@ import { type LiveQueries, MachineClient } from 'decoraft/generated/client';
 import type { Seat } from '../seat.machine.js';
 import { TABLE } from './seat.table.js';
 
-/**
- * Defines its own snapshot. Each hook throws for a note with its name.
- * @see {@link Seat}
- */
+/** Calls machines of the class {@link Seat}. */
 export class SeatClient extends MachineClient {
   protected static override readonly table: string = TABLE;
 

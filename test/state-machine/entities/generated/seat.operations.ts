@@ -5,19 +5,24 @@ import { Seat as Source } from '../seat.machine.js';
 import { TABLE } from './seat.table.js';
 
 export const Seat: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      notes: 'string[]',
+    },
+  },
   code: {
-    id: '9736734acc6f',
+    id: '74512e43083c',
     release: 1,
     fingerprint: {
       'command clear': '791649f80281',
       'command note': '3ce26f5dc066',
       'command remove': '3b83aa1afe57',
       'field notes': '17b5f9153100',
-      hooks: '02ceb6ac5744',
+      hooks: '1dc116443d37',
     },
   },
   sources: {
-    '../seat.machine.ts': '263c13c8',
+    '../seat.machine.ts': '960f734d',
   },
 });
 export type Seat = Source;

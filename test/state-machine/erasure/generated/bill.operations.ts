@@ -6,7 +6,7 @@ import { TABLE } from './bill.table.js';
 
 export const Bill: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '5153222bb242',
+    id: 'eeac1db5fcef',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -19,9 +19,9 @@ export const Bill: typeof Source = defineOperations(Source, TABLE, {
       'command start': '1fa073a7651a',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -12,7 +12,7 @@ export const Person: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'cef784444391',
+    id: 'bc364d7ea00e',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -24,7 +24,7 @@ export const Person: typeof Source = defineOperations(Source, TABLE, {
       'field notes': '29cf2b02460a',
       'field text': 'b133ce779030',
       hooks: '46e81a0da131',
-      'index byText': 'd0e06003e197',
+      'index byText': '339f968b5f8c',
       'table notes.text': '904e6dace8be',
     },
   },

@@ -6,7 +6,7 @@ import { TABLE } from './private-bill.table.js';
 
 export const PrivateBill: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '1b32a8daa0f9',
+    id: '5a5659ee80bd',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -19,9 +19,9 @@ export const PrivateBill: typeof Source = defineOperations(Source, TABLE, {
       'command start': '3041ddf834ce',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

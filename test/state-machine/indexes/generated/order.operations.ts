@@ -17,7 +17,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '360e27c22a45',
+    id: '5d7911411d8e',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -31,9 +31,9 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       'field status': 'cb6adb48465f',
       'field total': '731e8a229f21',
       hooks: '68db86305ce6',
-      'index byCustomer': 'e56287a525e6',
-      'index byStatus': 'b4041cbb45e1',
-      'index forClerks': 'b7d76a71f6ee',
+      'index byCustomer': 'bb9cc81abd5a',
+      'index byStatus': '16439f0ef826',
+      'index forClerks': 'b1c49ba279f2',
     },
   },
   sources: {

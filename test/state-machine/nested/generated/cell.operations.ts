@@ -14,7 +14,7 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8bb1a9718845',
+    id: '47ed84195a74',
     release: 1,
     fingerprint: {
       'command run': '221be44077c4',
@@ -23,16 +23,14 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
       'field rows': '02d9d3d3dac6',
       'field sum': '731e8a229f21',
       hooks: 'd08928d98354',
-      'index byFlag': '75cda7b4c939',
+      'index byFlag': '016998d8073a',
       'count byFlag': '1',
-      'calls CachedCell.contents': 'qry 3490332245',
-      'calls CachedCell.run': 'cmd 3979739198',
       'calls Cell.contents': 'qry 3490332245',
-      'calls Cell.run': 'cmd 3979739198',
+      'calls Cell.run': 'cmd 1683276302',
     },
   },
   sources: {
-    '../cell.machine.ts': 'af106a4a',
+    '../cell.machine.ts': '4db29beb',
   },
 });
 export type Cell = Source;

@@ -12,7 +12,7 @@ qry byFlag($range: { count?: boolean; prefix?: string | number | boolean | (stri
 cmd run(steps: Step[], isEndless?: boolean): number
 qry contents(): Contents
 type Contents = { sum: number; flags: number[]; rows: number }
-type Kind = "cells" | "cached"
+type Kind = "cells" | "others"
 type Step = { kind: "add" | "toggle" | "row" | "later"; number: number } | { kind: "throw" | "destroy" |
   "freeze" } | { kind: "read"; machine: Kind; key: string } | { kind: "call"; machine: Kind; key: string;
   steps: Step[]; catches: boolean }

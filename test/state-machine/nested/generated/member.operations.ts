@@ -12,7 +12,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'cdb5729b6a7c',
+    id: '94615bbb809a',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -23,8 +23,8 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       'field name': 'b133ce779030',
       'field skills': '17b5f9153100',
       hooks: '769d79a75e0b',
-      'index byName': '13834323b088',
-      'index bySkill': '522fe6252d4f',
+      'index byName': '9bb9d7b94e63',
+      'index bySkill': '047d0ba4c46a',
       'unique byName': 'true',
       'count bySkill': '1',
       'calls Member.byName': 'qry 2759935865',

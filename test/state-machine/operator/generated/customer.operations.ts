@@ -20,7 +20,7 @@ export const Customer: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8142ba23d53c',
+    id: 'ba6529de3fd7',
     release: 1,
     fingerprint: {
       'command addCard': '7ee0dd9d744a',
@@ -34,7 +34,7 @@ export const Customer: typeof Source = defineOperations(Source, TABLE, {
       'field password': 'd25968d3a0f7',
       'field plan': 'b133ce779030',
       hooks: 'd08928d98354',
-      'index byEmail': '95adcf68e1d1',
+      'index byEmail': 'be9817f871f0',
       'table cards.digits': '69d1d5a1ed5d',
       'table invoices.number': '44df9bae4ddb',
       'table invoices.subject': 'ec703c522ae6',

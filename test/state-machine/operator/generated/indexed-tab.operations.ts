@@ -18,21 +18,21 @@ export const IndexedTab: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c1aea3c593e7',
+    id: '7e1b1230c971',
     release: 1,
     fingerprint: {
-      'command add': '2a37aaec3e08',
-      'command divide': '50f7425388be',
+      'command add': '7484bd35f4f9',
+      'command divide': '846e345c9b59',
       'field extra': 'ab5a0cc388a5',
       'field items': '8dd1c3c9f35b',
       'field payment': 'eab4e0a07668',
       'field share': '731e8a229f21',
-      hooks: 'e639d3ff08f4',
-      'index byTotal': '8686570d02f7',
+      hooks: 'd08928d98354',
+      'index byTotal': '029388da8ee9',
     },
   },
   sources: {
-    '../tab.machine.ts': 'ad9e1633',
+    '../tab.machine.ts': 'f6b4493a',
   },
 });
 export type IndexedTab = Source;

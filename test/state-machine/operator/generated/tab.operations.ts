@@ -18,20 +18,20 @@ export const Tab: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e4b2187704bf',
+    id: '028f261383fa',
     release: 1,
     fingerprint: {
-      'command add': '2a37aaec3e08',
-      'command divide': '50f7425388be',
+      'command add': '7484bd35f4f9',
+      'command divide': '846e345c9b59',
       'field extra': 'ab5a0cc388a5',
       'field items': '8dd1c3c9f35b',
       'field payment': 'eab4e0a07668',
       'field share': '731e8a229f21',
-      hooks: 'e639d3ff08f4',
+      hooks: 'd08928d98354',
     },
   },
   sources: {
-    '../tab.machine.ts': 'ad9e1633',
+    '../tab.machine.ts': 'f6b4493a',
   },
 });
 export type Tab = Source;

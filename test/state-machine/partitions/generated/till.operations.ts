@@ -13,7 +13,7 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'eee8ed49bfb1',
+    id: '5c7862699e6e',
     release: 1,
     fingerprint: {
       access: 'a9e83a8b13f2',
@@ -25,8 +25,8 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
       'field lines': '02d9d3d3dac6',
       'field name': '4f23d948787b',
       hooks: 'fd5dcef8df3e',
-      'index byCents': 'c2dbf1d799c8',
-      'index byName': '6f198d168b85',
+      'index byCents': '0fe833ef735c',
+      'index byName': '1821f5600a14',
       'unique byName': 'true',
       'count byName': '1',
       'global byCents': 'true',

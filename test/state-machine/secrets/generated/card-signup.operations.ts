@@ -6,7 +6,7 @@ import { TABLE } from './card-signup.table.js';
 
 export const CardSignup: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'da4e756d5762',
+    id: 'd952d8379fc6',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -19,9 +19,9 @@ export const CardSignup: typeof Source = defineOperations(Source, TABLE, {
       'command start': '59df572f14c3',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

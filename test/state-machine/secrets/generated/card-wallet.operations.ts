@@ -16,7 +16,7 @@ export const CardWallet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'df851c4d161b',
+    id: '66d19e030c33',
     release: 1,
     fingerprint: {
       'command crash': 'a08de7099dcc',
@@ -29,7 +29,7 @@ export const CardWallet: typeof Source = defineOperations(Source, TABLE, {
       'field history': '02d9d3d3dac6',
       'field untyped': '17b5f9153100',
       hooks: 'd08928d98354',
-      'index byLabel': '739d5ae45db8',
+      'index byLabel': 'ef54388c90bf',
     },
   },
   sources: {

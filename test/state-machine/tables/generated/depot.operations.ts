@@ -16,14 +16,14 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '4a1ede0daae2',
+    id: '8de010f8ce9b',
     release: 1,
     fingerprint: {
       'command run': '613bd1df2b2e',
       'field count': '731e8a229f21',
       'field items': '80e7205db0fd',
       hooks: 'd08928d98354',
-      'index byCount': 'c539a588bcbc',
+      'index byCount': 'fbf3f2034766',
       'table items.colour': 'a9692eb333a0',
       'table items.price': 'cb9ecabbf0a5',
     },

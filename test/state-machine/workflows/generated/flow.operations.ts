@@ -11,7 +11,7 @@ export const Flow: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '09867abb4a97',
+    id: 'f54720b8ea58',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -27,9 +27,9 @@ export const Flow: typeof Source = defineOperations(Source, TABLE, {
       'command terminate': '33ea8a78f520',
       'field done': '731e8a229f21',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

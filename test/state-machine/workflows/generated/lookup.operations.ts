@@ -6,7 +6,7 @@ import { TABLE } from './lookup.table.js';
 
 export const Lookup: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '08a8e516d4d5',
+    id: '4925d5237fe5',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Lookup: typeof Source = defineOperations(Source, TABLE, {
       'command start': '4750b2f9a345',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -11,7 +11,7 @@ export const Plot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ed6741c9cd4d',
+    id: '2a052390c298',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -26,9 +26,9 @@ export const Plot: typeof Source = defineOperations(Source, TABLE, {
       'command terminate': '33ea8a78f520',
       'field trail': 'b133ce779030',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

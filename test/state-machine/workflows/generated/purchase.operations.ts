@@ -6,7 +6,7 @@ import { TABLE } from './purchase.table.js';
 
 export const Purchase: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'b20fe88c8d45',
+    id: '82a0540fd284',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -19,9 +19,9 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'e3152bb6cb4c',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './script.table.js';
 
 export const Script: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '6a0e0e16ee07',
+    id: 'db13ef03f9b6',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -20,9 +20,9 @@ export const Script: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'e0ca05f10e9e',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './survey.table.js';
 
 export const Survey: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'c0101bd6a9bb',
+    id: '8ce145153cba',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -19,9 +19,9 @@ export const Survey: typeof Source = defineOperations(Source, TABLE, {
       'command start': '1ab4b76e0ea6',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -21,8 +21,8 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9ca4a24e1dd2',
-    release: 2,
+    id: '99d02652d3ca',
+    release: 3,
     fingerprint: {
       'command enter': '58f1b6ea1d38',
       'command leave': '5504e45d9ca9',
@@ -32,11 +32,11 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       'field barriers': '8dd1c3c9f35b',
       'field lastGeneration': '731e8a229f21',
       'field waiters': '401f1a4ea17b',
-      hooks: '91429e05ec3e',
+      hooks: 'cdb64bb374f0',
+      bundle: '3a7fbf73f1a5',
     },
   },
   releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -21,8 +21,8 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '2f6adbd47aa3',
-    release: 2,
+    id: '16676af1748f',
+    release: 3,
     fingerprint: {
       'command advance': '6e6277ac5bcc',
       'command define': 'dc7b440f3012',
@@ -35,11 +35,11 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       'field jobs': '8dd1c3c9f35b',
       'field lastToken': '731e8a229f21',
       'field totals': '8dd1c3c9f35b',
-      hooks: '885986c96555',
+      hooks: '188a2062008d',
+      bundle: '9080f710af0a',
     },
   },
   releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

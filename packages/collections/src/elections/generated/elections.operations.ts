@@ -20,8 +20,8 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b104110b160e',
-    release: 2,
+    id: 'c63541d0cf4f',
+    release: 3,
     fingerprint: {
       'command campaign': '63c2f5bbb8e2',
       'command proclaim': 'f71810bbfc14',
@@ -29,11 +29,11 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       'command resign': 'a49215013f3f',
       'command unregister': '512db41c105d',
       'field queues': '07aa0ebac1e7',
-      hooks: '78095bc10289',
+      hooks: '48ae921e8d07',
+      bundle: '3bbb1e3c9a42',
     },
   },
   releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',

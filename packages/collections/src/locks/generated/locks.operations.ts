@@ -21,8 +21,8 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '020b46e55c83',
-    release: 2,
+    id: '016b98e4bf59',
+    release: 3,
     fingerprint: {
       'command acquire': '1794798847ca',
       'command register': '9abcf0342130',
@@ -32,11 +32,11 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       'field lines': '8dd1c3c9f35b',
       'field requests': '8dd1c3c9f35b',
       'field waiters': '401f1a4ea17b',
-      hooks: '69979033150d',
+      hooks: '3efd9deab95d',
+      bundle: '470c90b2846d',
     },
   },
   releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { RateLimits as Source } from '../rate-limits.machine.js';
-import { default as release2 } from '../releases/rate-limits/0002-31da1d8a3e72.release.js';
 import { TABLE } from './rate-limits.table.js';
 
 export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
@@ -15,26 +14,25 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '31da1d8a3e72',
-    release: 2,
+    id: 'a2b390dfa0e9',
+    release: 1,
     fingerprint: {
-      'command block': 'ee3a861092f8',
+      'command block': '071d837bdb0e',
       'command countFree': 'f95805c16932',
-      'command reset': '48614df3e519',
-      'command take': 'd1250b901b40',
+      'command reset': '8f62bcbfc0ce',
+      'command take': 'f1482044bcff',
       'field usages': '8dd1c3c9f35b',
-      hooks: '110d5fbda8b7',
+      hooks: 'beb369d3b363',
+      bundle: '46cb23890cd7',
     },
   },
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
-    '../rate-limits.machine.ts': '34e6073a',
+    '../rate-limits.machine.ts': 'ef128cab',
   },
 });
 export type RateLimits = Source;

@@ -20,8 +20,8 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '51ed80fc7aac',
-    release: 2,
+    id: 'aedd7e2cc4bb',
+    release: 3,
     fingerprint: {
       'command acquire': 'f475bf8acb2e',
       'command register': '6b61d644a126',
@@ -30,11 +30,11 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
       'command setPermits': '4a686c2f24ff',
       'command unregister': '988d38b3aaf2',
       'field queues': '07aa0ebac1e7',
-      hooks: 'e9d12b8765fc',
+      hooks: 'b5f178ec1407',
+      bundle: '1bc048d427a0',
     },
   },
   releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -9,8 +9,8 @@ export interface NodeSettings {
   readonly electionTicks: number;
   /**
    * Milliseconds of CPU time that one call of your code may take: a command, timer, message or query, with its
-   * access rule and indexes. A slower call changes nothing, and fails with `ResourceExhausted`. The migration and the
-   * `snapshot()` of a single machine have ten times as long. At least 50, and 1,000 by default.
+   * access rule and indexes. A slower call changes nothing, and fails with `ResourceExhausted`. The migration
+   * of a single machine has ten times as long. At least 50, and 1,000 by default.
    */
   readonly callTimeoutMs: number;
   /**

@@ -38,7 +38,7 @@ import { Promises } from './promises.js';
 import { Quarantine } from './quarantine.js';
 import { hasProposal, Settlement } from './settlement.js';
 
-/** The multiple of the time limit for the migration or the `snapshot()` of a single machine. */
+/** The multiple of the time limit for the migration of a single machine. */
 const LARGE_FACTOR = 10;
 /** The multiple of the time limit for a call that an unreachable leader may have acknowledged. */
 const LONG_TRY_FACTOR = 3;

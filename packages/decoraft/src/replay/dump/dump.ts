@@ -25,7 +25,6 @@ import {
 import { decodeValue } from '../../rpc/index.js';
 import { describeState, listLetters } from '../../state-machine/features/erasure/index.js';
 import {
-  decodeMachineState,
   decodeState,
   encodeMachineState,
   findWriteObstacle,
@@ -175,7 +174,7 @@ class Dumper {
   }
 
   #openMachine(replica: Replica, group: string, machine: RegisteredMachine): Visited {
-    const { entityOptions, instance, name, table } = machine;
+    const { entityOptions, name, table } = machine;
     const schemas = table.state && parseStateTypes(table.state);
     const request = {
       machine: name,
@@ -185,7 +184,7 @@ class Dumper {
       importObstacle: findWriteObstacle(machine),
     };
     const maps = listGrowingMaps(machine);
-    const ofFields = schemas && !instance.snapshot ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);
+    const ofFields = schemas ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);
     const fields = this.#open({ ...request, layout: isWorkflow(table) ? RUNS : ofFields });
     const rows = [...machine.tables, ...maps].map((field) => {
       const layout = (schemas && Layout.ofRows(schemas, field)) ?? new Layout(UNDECLARED, UNDECLARED);
@@ -215,7 +214,7 @@ class Dumper {
     };
     this.#visitedCount = 0;
     for (let hasMore = tables.length > 0; hasMore;) {
-      // Migrations and hooks are the user's code, and need a time limit.
+      // Constructors and migrations are the user's code, and need a time limit.
       hasMore = replica.calls.runLocal(
         { machine, method: `the dump of ${machine.name}`, isLarge: true },
         advance,
@@ -244,11 +243,7 @@ class Dumper {
         const awake = this.#tryWake(() => store.wakeLocally(entity));
         if (awake) yield* this.#visitInstance(visited, address, awake);
         else {
-          visited.fields?.add(
-            address,
-            { $unreadable: readState(machine, entity.state!) },
-            this.#createWriter(),
-          );
+          visited.fields?.add(address, { $unreadable: decodeState(entity.state!) }, this.#createWriter());
           yield* this.#visitTables(visited, address, { ...machine, key });
         }
         this.#visitedCount += 1;
@@ -348,8 +343,8 @@ class Dumper {
  * Returns the Maps in which a single machine collects its data. Each becomes a table. A Map with initial entries or
  * with objects as keys does not, because an import of rows could not restore it exactly.
  */
-function listGrowingMaps({ entityOptions, initial, instance, table }: RegisteredMachine): readonly string[] {
-  if (entityOptions || instance.snapshot || !table.state) return [];
+function listGrowingMaps({ entityOptions, initial, table }: RegisteredMachine): readonly string[] {
+  if (entityOptions || !table.state) return [];
   const schemas = parseStateTypes(table.state);
   return Object.entries(decodeState(initial) as object).flatMap(([field, value]) => {
     const key = value instanceof Map && value.size === 0 && findRowsSchema(schemas, field)?.key;
@@ -363,15 +358,8 @@ function readFields(
   awake: RegisteredMachine,
   omitted: ReadonlyMap<string, unknown>,
 ): unknown {
-  if (isWorkflow(awake.table)) return describeRun(replica, readState(awake, encodeMachineState(awake)));
-  if (awake.instance.snapshot) return readState(awake, encodeMachineState(awake));
+  if (isWorkflow(awake.table)) return describeRun(replica, decodeState(encodeMachineState(awake)));
   return Object.fromEntries(Object.entries(getFields(awake)).filter(([field]) => !omitted.has(field)));
-}
-
-function readState(machine: RegisteredMachine, encoded: Uint8Array): unknown {
-  if (!machine.instance.snapshot) return decodeState(encoded);
-  const decoded = decodeMachineState(machine, encoded);
-  return decoded.kind === 'stream' ? decoded.chunks : decoded.state;
 }
 
 function describeRun(replica: Replica, state: unknown): object {

@@ -165,7 +165,7 @@ export class ClusterAdmin {
    *
    * @returns One step for each selected machine; none if no machine has had a second release.
    * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` with the `refusal` of a step, such as
-   *   after a migration; `SchemaMismatch` if a member lacks the release, or if its hooks refuse the state.
+   *   after a migration; `SchemaMismatch` if a member lacks the release.
    */
   async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
     const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;

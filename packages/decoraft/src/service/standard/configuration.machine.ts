@@ -8,7 +8,7 @@ import type {
   OperationId,
   SessionId,
 } from '../../protocol/index.js';
-import { derived, qry, StateMachine } from '../../state-machine/index.js';
+import { qry, StateMachine } from '../../state-machine/index.js';
 import type { KnownMachine } from './master.machine.js';
 import type {
   EventSubscriptions,
@@ -69,24 +69,23 @@ export interface KnownGroup {
  * of its own: reads the replica of the node that replies. Registered as `CONFIGURATION_NAME` in every group.
  */
 export class Configuration extends StateMachine {
+  /** It has no commands. */
+  protected static readonly $withoutRollback = true;
   static override readonly roles = ['decoraft:admin'];
 
-  @derived private readonly group: KnownGroup;
+  readonly #group: KnownGroup;
 
   constructor(group: KnownGroup) {
     super();
-    this.group = group;
+    this.#group = group;
   }
-
-  /** Nothing to compute: the group is passed to the constructor. */
-  override restored(): void {}
 
   /**
    * Servers of the group, sorted by ID, with addresses and roles. Does not include who leads, which is not in
    * the log.
    */
   @qry members(): readonly GroupMember[] {
-    return this.group.members();
+    return this.#group.members();
   }
 
   /**
@@ -102,7 +101,7 @@ export class Configuration extends StateMachine {
         `limit must be an integer from 1 to ${PAGE_LIMIT}, got ${limit}`,
       );
     }
-    const { sessions } = this.group.replica;
+    const { sessions } = this.#group.replica;
     const alive = principal === undefined ? [...sessions.alive()] : sessions.ofPrincipal(principal);
     const following = alive.filter(({ id }) => id > after).toSorted((left, right) => left.id - right.id);
     return {
@@ -114,7 +113,7 @@ export class Configuration extends StateMachine {
 
   /** Number of subscriptions by machine and event; 0 for an unknown session. */
   @qry subscriptions(question: SubscriptionsQuestion = {}): SubscriptionCounts {
-    const { machines, subscriptions } = this.group.replica;
+    const { machines, subscriptions } = this.#group.replica;
     const known = new Map(Array.from(machines.registered(), (machine) => [machine.id, machine]));
     const counts = subscriptions.counts(question.session as SessionId | undefined);
     return {
@@ -129,23 +128,23 @@ export class Configuration extends StateMachine {
 
   /** The named subscriptions of the group with their lag, sorted by name. */
   @qry({ roles: ['decoraft:backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
-    return this.group.replica.named.list();
+    return this.#group.replica.named.list();
   }
 
   /** The event that a named subscription delivers next; `undefined` if there is none. */
   @qry oldestEvent(subscription: string): OldestEventRecord | undefined {
-    return this.group.replica.named.describeOldest(subscription);
+    return this.#group.replica.named.describeOldest(subscription);
   }
 
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */
   @qry limits(): GroupLimits {
-    return this.group.replica.limits.current;
+    return this.#group.replica.limits.current;
   }
 
   /** The ledger of one user; by default, those of the 20 users that hold the most of each limit. */
   @qry usage(principal?: string): UsageList {
     if (principal !== undefined) return { users: [this.toUsage(principal)], isComplete: true };
-    const { isComplete, users } = this.group.replica.quotas.listUsers();
+    const { isComplete, users } = this.#group.replica.quotas.listUsers();
     const records = Array.from(users, (user) => this.toUsage(user));
     const largest = HOLDINGS.flatMap((holding) =>
       records
@@ -157,13 +156,13 @@ export class Configuration extends StateMachine {
   }
 
   private toUsage(principal: string): UsageRecord {
-    const { quotas } = this.group.replica;
+    const { quotas } = this.#group.replica;
     const amounts = HOLDINGS.map((holding) => [holding, quotas.getUsed(principal, holding)]);
     return { principal, ...Object.fromEntries(amounts) } as UsageRecord;
   }
 
   private toRecord({ id, principal, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {
-    const subscriptions = [...this.group.replica.subscriptions.ofSession(id)];
+    const subscriptions = [...this.#group.replica.subscriptions.ofSession(id)];
     return {
       id,
       ...(principal && { principal: principal.id }),

@@ -1,6 +1,6 @@
 import { compareText } from '../../base/index.js';
 import type { MachineId, Operation, OperationKind, OperationTable } from '../../protocol/index.js';
-import { derived, qry, StateMachine } from '../../state-machine/index.js';
+import { qry, StateMachine } from '../../state-machine/index.js';
 import type { MachineRecord } from './records.js';
 
 /** A machine as registered with its replica. */
@@ -16,25 +16,24 @@ export interface KnownMachine {
  * Registered as `MASTER_NAME` in every group.
  */
 export class Master extends StateMachine {
+  /** It has no commands. */
+  protected static readonly $withoutRollback = true;
   static override readonly roles = ['decoraft:admin'];
 
-  @derived private readonly registered: () => Iterable<KnownMachine>;
+  readonly #registered: () => Iterable<KnownMachine>;
 
   /** @param registered Returns the current machines of the group. */
   constructor(registered: () => Iterable<KnownMachine>) {
     super();
-    this.registered = registered;
+    this.#registered = registered;
   }
-
-  /** Nothing to compute: the machines are passed to the constructor. */
-  override restored(): void {}
 
   /**
    * Machines registered on the node that replies, sorted by name. Does not include the built-in machines
    * `MASTER_NAME` and `CONFIGURATION_NAME`.
    */
   @qry machines(): readonly MachineRecord[] {
-    return Array.from(this.registered(), toRecord).toSorted((left, right) =>
+    return Array.from(this.#registered(), toRecord).toSorted((left, right) =>
       compareText(left.name, right.name),
     );
   }

@@ -108,14 +108,11 @@ export interface IndexOptions extends IndexConstraints {
   readonly roles?: readonly string[];
 }
 
-/** `@derived` has no options; this type only allows writing `@derived()`. */
-export type DerivedOptions = Readonly<Record<string, never>>;
-
 /**
- * The kind of a decorated member: an operation, an index, a derived field, or a method of a service. Machines cannot
+ * The kind of a decorated member: an operation, an index, or a method of a service. Machines cannot
  * have the last one; it is listed so that the mistake can be reported.
  */
-export type TagKind = OperationKind | 'index' | 'derived' | 'rpc';
+export type TagKind = OperationKind | 'index' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
 export interface MemberTag extends OperationOptions, Pick<IndexOptions, 'access'> {
@@ -176,26 +173,6 @@ export const index = memberDecorator<MethodTag, IndexOptions>('index');
  * ```
  */
 export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
-
-/**
- * A field that is computed from other fields: an index, a cache, a total. It may hold anything and is not
- * part of snapshots or state hashes. The class needs `restored()` to recompute it, or its own `restore()`.
- *
- * Before `restored()` runs, a derived field that holds data is reset to its initial value, so a `restored()`
- * that only adds entries is enough. Fields that hold anything else are not reset:
- * `restored()` must clear them first.
- *
- * @example
- * ```ts
- * private readonly owners = new Map<string, string>();
- * @derived private readonly byOwner = new Map<string, Set<string>>();
- *
- * override restored(): void {
- *   for (const [key, owner] of this.owners) this.note(key, owner);
- * }
- * ```
- */
-export const derived = memberDecorator<FieldTag, DerivedOptions>('derived');
 
 /**
  * Renames a field: it receives the data of the field that earlier releases call `was`. Only the generator reads

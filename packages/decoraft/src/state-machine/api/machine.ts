@@ -162,7 +162,7 @@ export let getRunning: (machine: StateMachine, member: string) => Running;
  * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods
  * read it, and `@sub` fields are events.
  *
- * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
+ * Snapshots contain all own enumerable fields except events. They can hold any data:
  * primitives, plain objects, arrays, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including shared
  * references and cycles. Other values (functions, class instances, promises) are rejected by the generator
  * and by the command that stores them. So are fields whose names start with `#`, which neither snapshots nor a
@@ -258,52 +258,6 @@ export abstract class StateMachine {
    * ```
    */
   migrate?(old: unknown): unknown;
-
-  /**
-   * Returns the state to store in snapshots, instead of the fields. It can be any data that fields may hold.
-   * Must not change anything, and must return equal states for equal histories. Requires {@link restore}.
-   *
-   * Each command tests both methods on the state that it leaves, and fails with `InvalidArgument` or `Internal` if
-   * they do. A single machine stops that test when its encoded state exceeds 16 KiB, until its next release.
-   *
-   * A generator, `*snapshot()`, streams the state: each yielded value is one chunk,
-   * and commands continue while the snapshot is read. The body up to the first `yield` runs at the
-   * moment of the snapshot. Take a stable view there, such as a copy of a Map's entries, and build all chunks
-   * from it; later commands must not change yielded values. Chunk boundaries are part of the snapshot, so
-   * they must depend on the state only. An object referenced by two chunks is duplicated. Chunks of a few
-   * hundred entries work well, since each is written in one go.
-   *
-   * Without a generator, commands continue too: an object is copied before its first change.
-   *
-   * @example
-   * ```ts
-   * override *snapshot(): Generator<readonly (readonly [string, Item])[]> {
-   *   const entries = [...this.items]; // Items are never changed, only replaced.
-   *   for (let at = 0; at < entries.length; at += 500) yield entries.slice(at, at + 500);
-   * }
-   *
-   * override restore(chunks: Iterable<readonly (readonly [string, Item])[]>): void {
-   *   this.items = new Map();
-   *   for (const chunk of chunks) for (const [key, item] of chunk) this.items.set(key, item);
-   * }
-   * ```
-   */
-  snapshot?(): unknown;
-
-  /**
-   * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The
-   * machine may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks. Must be synchronous.
-   */
-  restore?(state: unknown): void;
-
-  /**
-   * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to
-   * rebuild hidden state, such as a `WeakMap`: after the constructor, and after a command with a checkpoint.
-   * Recompute `@derived` fields here; only those that hold data were reset, so assign or clear the others. Must
-   * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
-   * that were not restored hold the same values.
-   */
-  restored?(): void;
 
   /**
    * Called when a client's session has ended, to release what the machine holds for it: a lock, a place in a

@@ -147,7 +147,7 @@ type OldRow<Rows> = Rows extends Map<infer _Key, infer Value> ? DeepReadonly<Val
 
 /**
  * Declares a field whose rows stay on disk, for data that grows. A command only pays for the rows that it touches.
- * It must be the initial value of a field, in a class without its own `snapshot()`.
+ * It must be the initial value of a field.
  *
  * @typeParam Index The names of the indexes, if any. TypeScript cannot infer them next to `Key` and `Value`.
  * @example

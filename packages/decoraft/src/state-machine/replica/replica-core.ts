@@ -27,7 +27,7 @@ import {
 import { type CacheBudget, GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
 import type { BugListener } from '../state/bugs.js';
-import { MachineDecoder } from '../state/machine-decoder.js';
+import { StateDecoder } from '../state/decoder.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
@@ -51,7 +51,6 @@ import { Subscriptions } from './events/subscriptions.js';
 import { assertNeedsNoKeys, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './registry/instances.js';
 import { MachineRegistry } from './registry/machine-registry.js';
-import { OwnSnapshots } from './registry/own-snapshots.js';
 import { PinnedCode } from './registry/pinned-code.js';
 import { Reloader } from './registry/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
@@ -134,7 +133,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
   readonly indexes: EntityIndexes = new EntityIndexes(this);
-  readonly #ownSnapshots: OwnSnapshots = new OwnSnapshots(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows: GroupRows;
@@ -147,7 +145,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.section,
     this.calls.section,
     this.tickets.section,
-    this.#ownSnapshots.section,
     this.digest.section,
   ];
 
@@ -161,7 +158,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly pins: PinnedCode;
 
   // Observers of its changes on this node.
-  readonly views = new MachineViews(this.calls, (name, bytes) => this.options.onLargeMachine?.(name, bytes));
+  readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live = new LiveResults();
 
   // The entry being applied.
@@ -214,7 +211,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       ...common,
       nesting: this,
       pins: this.pins,
-      ownSnapshots: this.#ownSnapshots,
       timers,
       messages,
       quotas,
@@ -226,7 +222,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       ...common,
       checker: this.checker,
       indexes,
-      views,
       rows: this.rows,
       nesting: this,
     });
@@ -370,17 +365,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /**
    * Returns a view of the whole replicated state (§7), which can be read while further entries are applied:
    * log time, sessions with cached replies, subscriptions with undelivered events, timers and machines.
-   * The head is encoded immediately; machines only as far as necessary, see
-   * `StateMachine.snapshot`.
+   * The head is encoded immediately.
    *
-   * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read, and its
+   * A machine is encoded piece by piece while the view is read, and its
    * commands copy each object before its first change. If their changes are invisible, the next command
    * settles the whole rest first, unless {@link settleViews} has done so before.
    *
    * @returns A view that must be read to its end or closed.
-   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
-   *   machine's `snapshot()` throws; `ResourceExhausted` if it has a fault; `Cancelled` while a call is suspended.
-   *   The replica is unchanged and can continue.
+   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Cancelled` while a
+   *   call is suspended. The replica is unchanged and can continue.
    */
   view(): ReplicaView {
     return this.#createView({ hasTexts: true });
@@ -458,8 +451,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * @param snapshot Is not retained.
    * @throws DecoraftError `Corrupted` for an invalid snapshot, `InvalidArgument` if it is older than the
    *   applied state, `SchemaMismatch` if this build cannot run it; nothing has changed then.
-   *   `Internal` if a machine's `restore()` or `restored()` throws: the replica is then only partly restored
-   *   and must not be used.
    */
   restore(snapshot: Uint8Array): void {
     const reading = this.#beginRestore();
@@ -504,7 +495,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const { machines, sections } = this;
     const chunksBySection = new Map<string, Uint8Array[]>(sections.map(({ name }) => [name, []]));
     const reader = new SnapshotReader(
-      (id) => machines.find(id) && new MachineDecoder(),
+      (id) => machines.find(id) && new StateDecoder(),
       (name, chunk) => chunksBySection.get(name)?.push(chunk),
       (frames) => rows.addFrames(frames),
     );
@@ -541,14 +532,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.calls.isSuspended = false;
     this.#time = time;
     machines.announce();
-    this.#ownSnapshots.restored();
     for (const feature of this.features.all) feature.restored?.();
     this.rows.assertHealthy();
   }
 
   /**
    * Makes all later calls run freshly evaluated releases, also in the other groups of this process. The state stays as
-   * it is. To replace the state too, call this before the restore, whose hooks then run with the fresh code.
+   * it is.
    */
   reloadCode(): void {
     this.#reloader.discardAll();
@@ -773,13 +763,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
     const semanticsBefore = this.semantics;
-    const { activations } = this.machines;
-    const tablesBefore = new Set(activations.all.map(({ machine }) => activations.of(machine)));
     yield* this.upgrades.activate(proposal, index, this.#time);
-    for (const machine of this.machines.active()) {
-      const hasChanged = this.semantics !== semanticsBefore || !tablesBefore.has(activations.of(machine.id));
-      if (hasChanged) yield* this.#ownSnapshots.examine(machine);
-    }
     // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
     if (this.semantics !== semanticsBefore) this.quotas.beginAllTurns();
     this.messages.wakeAll();

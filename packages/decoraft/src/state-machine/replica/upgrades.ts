@@ -31,10 +31,6 @@ import {
 import type { RegisteredMachine } from './machines/registration.js';
 import { isWithdrawn, ReleaseHistory } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
-import { encodeMachineState } from '../state/machine-state.js';
-import type { EncodeState } from './machines/migration.js';
-import { encodeWithClass } from './machines/state-rescue.js';
-import { hasOwnSnapshot, trySnapshot } from './registry/own-snapshots.js';
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;
@@ -131,9 +127,7 @@ export class Upgrades {
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
     const switching = this.#getApplicable(proposal);
     for (const definition of switching) {
-      let change = yield* calls.step(() => this.#switch(definition, switching, index));
-      if (change.kind === 'migration-failed' && (yield* this.#needsNewSnapshot(definition)))
-        change = yield* calls.step(() => this.#switch(definition, switching, index, encodeWithClass));
+      const change = yield* calls.step(() => this.#switch(definition, switching, index));
       effects.addEffects([change]);
       live.invalidateAll();
     }
@@ -174,18 +168,6 @@ export class Upgrades {
     return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
   }
 
-  /** Whether the active `snapshot()` of a single machine fails, and that of the new class may take its place. */
-  *#needsNewSnapshot(definition: MachineDefinition): PausableWork<boolean> {
-    const { activations } = this.#machines;
-    const { active } = this.#machines.find(definition.machine)!;
-    const table = toActivatedOperations(definition);
-    // A migration expects the format of the old `snapshot()`.
-    const hasSameFormat =
-      activations.of(active.id)?.activated.version === definition.version && !table.fields;
-    if (!hasOwnSnapshot(active) || !hasSameFormat) return false;
-    return (yield* trySnapshot(this.#options.calls, active, () => encodeMachineState(active))) === undefined;
-  }
-
   /** A machine that an operator has rolled back keeps its release, so it may not fit the next release of another one. */
   #assertFitsRollbacks(own: ActivatedOperations, switching: readonly MachineDefinition[]): void {
     const { activations } = this.#machines;
@@ -219,7 +201,6 @@ export class Upgrades {
     definition: MachineDefinition,
     switching: readonly MachineDefinition[],
     index: number,
-    encode?: EncodeState,
   ): MachineUpgraded | MigrationFailed {
     const { activations } = this.#machines;
     const { machine: id, name, version: to } = definition;
@@ -229,9 +210,7 @@ export class Upgrades {
     const runnable = machine.select(table);
     const before = activations.of(id);
     const from = before?.activated.version;
-    // A verdict on the first attempt would also fail a second call with the same name.
-    const method = encode ? `the corrected snapshot of ${name}` : `the migration of ${name}`;
-    const migration = { machine: runnable, method, isLarge: true };
+    const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };
     try {
       const misfit = this.findMisfit(table);
       if (misfit) throw new DecoraftError('InvalidArgument', misfit);
@@ -242,7 +221,7 @@ export class Upgrades {
         this.#options.calls.runLogged(migration, () => machine.restart(runnable, table));
       // Instances with keys migrate one by one, later.
       else if (from === undefined || instances.keys) machine.become(runnable, table);
-      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table, encode));
+      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);

@@ -171,10 +171,6 @@ export const VERSION_1 = {
     urgentValuesPerMs: 100,
     /** Above this multiple of a user's quota, each of its commands weighs the whole state. */
     exactOverdraft: 2.5,
-    /** The assumed size of a state whose `snapshot()` has failed, so that the next attempt comes late. */
-    valuesAfterFailure: 100_000_000,
-    /** Encoding this many bytes takes about as long as weighing one value. */
-    encodedBytesPerValue: 64,
   },
 
   releases: {
@@ -184,12 +180,6 @@ export const VERSION_1 = {
     slowSweep: { keysPerStep: 20, intervalMs: 100 },
     /** The pace while an index or a failed entity waits for the migration. */
     fastSweep: { keysPerStep: 100, intervalMs: 20 },
-  },
-
-  /** For single machines with their own `snapshot()`. */
-  ownSnapshots: {
-    /** Each command tests the hooks, until the encoded state exceeds this size. */
-    maxTestedBytes: 16 * KIB,
   },
 
   /** The limits of `ref`, for one command or query with all its nested calls. */

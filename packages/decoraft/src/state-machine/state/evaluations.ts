@@ -35,9 +35,6 @@ export function addScript<Class extends Function>(evaluate: () => Class, hasLibr
 const findScript = ({ prototype }: Pick<Function, 'prototype'>): Script | undefined =>
   scripts.get(prototype as object);
 
-/** Whether a class comes from a script, so that it can be evaluated again. */
-export const isFromScript = (type: Function): boolean => findScript(type) !== undefined;
-
 /** Whether a class comes from a script that includes code which the generator has not checked. */
 export const hasLibraries = (type: Function): boolean => findScript(type)?.hasLibraries === true;
 

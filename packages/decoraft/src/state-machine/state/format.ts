@@ -35,8 +35,6 @@ export const TAG = {
   set: 14,
   /** A reference to an earlier object key, by its number. */
   knownKey: 15,
-  /** Replaces a state by the chunks of a machine that streams, each with its length. */
-  stream: 16,
   /**
    * An object or array that an assignment with a key from a client has made irregular:
    * `users['__proto__'] = {…}` sets a prototype, `list[100] = …` leaves holes, and `list[-1] = …` adds a

@@ -21,9 +21,6 @@ import { createEmpty, getKind, isReference, type Properties } from './object-gra
 /** No result could hold such an array, which one assignment creates. */
 export const SPARSE_ARRAY = `an array with holes and a length of ${MAX_VALUE_ITEMS} or more`;
 
-/** Known objects of derived fields that are not state, and may therefore hold instances of classes. */
-export const outsideOfState = new WeakSet<object>();
-
 /** The objects that a machine has already. */
 export interface Owner {
   /** Returns the object of the machine that `value` is or stands for. */
@@ -38,12 +35,6 @@ export class Intake {
   bytes = 0;
   readonly #owner: Owner | undefined;
   #copies: Map<object, object> | undefined;
-  /** The originals that the state reaches. */
-  readonly #state: object[] = [];
-  /** The other originals. */
-  #outside: Set<object> | undefined;
-  /** The memory of binary data outside of the state. */
-  #uncopied: Set<object> | undefined;
 
   constructor(owner?: Owner) {
     this.#owner = owner;
@@ -54,20 +45,13 @@ export class Intake {
    *
    * @param key The name of its place, for the error.
    */
-  take(value: unknown, key?: unknown, isState = true): unknown {
+  take(value: unknown, key?: unknown): unknown {
     this.bytes += getShallowBytes(key) + (isReference(value) ? 0 : getShallowBytes(value));
     if (!isReference(value)) return this.#check(value, key);
     const owned = this.#owner?.findOwned(value);
-    if (owned) {
-      if (isState && outsideOfState.has(owned)) this.refuse('an object of a derived field', key);
-      return isState ? this.#check(owned, key) : owned;
-    }
-    if (isState || !isCopyableInstance(value)) this.#check(value, key);
+    if (owned) return this.#check(owned, key);
+    this.#check(value, key);
     let copy = this.findCopy(value);
-    if (!isState && !copy && getKind(value) === 'binary') return this.#keep(value);
-    if (!isState && isAlteredByCopy(value)) this.refuse('an object that cannot be copied', key);
-    if (isState && (!copy || this.#outside?.delete(value))) this.#state.push(value);
-    else if (!copy) (this.#outside ??= new Set()).add(value);
     if (!copy) (this.#copies ??= new Map()).set(value, (copy = createCopy(value)));
     return copy;
   }
@@ -82,25 +66,14 @@ export class Intake {
     if (this.fault === undefined || fault < this.fault) this.fault = fault;
   }
 
-  /** Fills all copies. Both lists grow during the traversal: recursion could overflow the stack. */
+  /** Fills all copies. The map grows during the traversal: recursion could overflow the stack. */
   finish(): void {
-    for (const original of this.#state) this.#fill(original, true);
-    for (const original of this.#outside ?? []) outsideOfState.add(this.#fill(original, false));
-    if (this.#uncopied && this.#state.some((original) => this.#uncopied!.has(getMemory(original))))
-      this.refuse('memory that a derived field shows too');
+    if (this.#copies) for (const [original, copy] of this.#copies) this.#fill(original, copy);
   }
 
   /** Freezes the copied objects and arrays. Must follow {@link finish}. */
   freeze(): void {
     for (const copy of this.#copies?.values() ?? []) if (getKind(copy) === 'plain') Object.freeze(copy);
-  }
-
-  /** A copy would neither be a `Buffer`, nor share its memory with other views. */
-  #keep(binary: object): object {
-    (this.#uncopied ??= new Set()).add(getMemory(binary));
-    outsideOfState.add(binary);
-    this.bytes += getShallowBytes(binary);
-    return binary;
   }
 
   #check(value: unknown, key: unknown): unknown {
@@ -109,39 +82,32 @@ export class Intake {
     return value;
   }
 
-  #fill(original: object, isState: boolean): object {
-    const copy = this.findCopy(original)!;
+  #fill(original: object, copy: object): void {
     const kind = getDataKind(original);
     this.bytes += getShallowBytes(original);
-    if (kind === 'secret') return copy;
+    if (kind === 'secret') return;
     if (kind === 'map') {
       for (const [key, value] of original as Map<unknown, unknown>)
-        (copy as Map<unknown, unknown>).set(
-          this.take(key, undefined, isState),
-          this.take(value, key, isState),
-        );
+        (copy as Map<unknown, unknown>).set(this.take(key), this.take(value, key));
     } else if (kind === 'set') {
-      for (const value of original as Set<unknown>)
-        (copy as Set<unknown>).add(this.take(value, undefined, isState));
+      for (const value of original as Set<unknown>) (copy as Set<unknown>).add(this.take(value));
     } else if (kind === 'date') (copy as Date).setTime((original as Date).getTime());
     else if (kind === 'binary') getBytes(copy).set(getBytes(original));
-    else if (kind || (!isState && isCopyableInstance(original)))
-      this.#fillProperties(original as Properties, copy as Properties, isState);
-    return copy;
+    else if (kind) this.#fillProperties(original as Properties, copy as Properties);
   }
 
-  #fillProperties(original: Properties, copy: Properties, isState: boolean): void {
+  #fillProperties(original: Properties, copy: Properties): void {
     const prototype: unknown = Object.getPrototypeOf(original);
     if (prototype !== Object.prototype && prototype !== Array.prototype && hasDataPrototype(original))
       this.refuse('a prototype', '__proto__');
     if (Object.getOwnPropertySymbols(original).length > 0) this.refuse('a symbol as a key');
     if (Array.isArray(original) && isDense(original)) {
-      for (let at = 0; at < original.length; at++) copy[at] = this.take(original[at], at, isState);
+      for (let at = 0; at < original.length; at++) copy[at] = this.take(original[at], at);
     } else {
       if (Array.isArray(original) && (copy['length'] = original.length) >= MAX_VALUE_ITEMS)
         this.refuse(SPARSE_ARRAY);
       for (const key of Object.keys(original)) {
-        const value = this.take(original[key], key, isState);
+        const value = this.take(original[key], key);
         if (key !== '__proto__') copy[key] = value;
         else
           Object.defineProperty(copy, key, { value, writable: true, enumerable: true, configurable: true });
@@ -152,20 +118,6 @@ export class Intake {
     else if (Object.isSealed(original)) Object.seal(copy);
     else Object.preventExtensions(copy);
   }
-}
-
-const getMemory = (value: object): object => (ArrayBuffer.isView(value) ? value.buffer : value);
-
-/** Whether an object has a subclass or a getter, which only fields outside of the state keep. */
-export function isAlteredByCopy(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (Array.isArray(value)) return prototype !== Array.prototype;
-  if (ArrayBuffer.isView(value)) return prototype !== getMemoryClass(value)?.prototype;
-  return Object.keys(value).some((key) => !('value' in Object.getOwnPropertyDescriptor(value, key)!));
-}
-
-function isCopyableInstance(value: object): boolean {
-  return getKind(value) === 'instance' && Reflect.ownKeys(value).length === Object.keys(value).length;
 }
 
 function createCopy(original: object): object {

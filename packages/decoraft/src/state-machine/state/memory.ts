@@ -1,14 +1,11 @@
 /** Estimates the memory that values keep, inside and outside of the heap. */
 import { isSecret, readSecret } from '../../base/index.js';
-import { isEvent } from '../api/event.js';
 import { getKind, getParts, isReference } from './object-graph.js';
 
 // Stored totals include these three weights, through `weighState`. Never change them: see `semantics/versions.ts`.
 const SLOT_BYTES = 16;
 const OBJECT_BYTES = 48;
 const NATIVE_BYTES = 192;
-/** For all objects with hidden state together. High, so that few such entities stay awake. */
-const HIDDEN_BYTES = 256 * 1024;
 
 /** Returns the size of a value without its parts. A view keeps its whole buffer. */
 export function getShallowBytes(value: unknown): number {
@@ -84,14 +81,12 @@ export function* weighInSteps(state: object): Generator<undefined, Weight> {
 export function measureBytes(root: object): number {
   const objects = new Set([root]);
   let bytes = 0;
-  let hiddenBytes = 0;
   const add = (value: unknown): void => {
     if (typeof value === 'object' && value !== null) objects.add(value);
     else bytes += getShallowBytes(value);
   };
   for (const object of objects) {
     bytes += getShallowBytes(object);
-    if (object !== root && getKind(object) === 'opaque' && !isEvent(object)) hiddenBytes = HIDDEN_BYTES;
     if (object instanceof Map) for (const key of object.keys()) add(key);
     if (object instanceof Map || object instanceof Set || Array.isArray(object)) object.forEach(add);
     else if (!ArrayBuffer.isView(object) && !isSecret(object)) {
@@ -101,5 +96,5 @@ export function measureBytes(root: object): number {
       }
     }
   }
-  return bytes + hiddenBytes;
+  return bytes;
 }

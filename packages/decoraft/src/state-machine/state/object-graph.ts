@@ -6,8 +6,11 @@ import { isOrdinaryClass } from './private-fields.js';
 export type Properties = Record<PropertyKey, unknown>;
 export type Collection = Map<unknown, unknown> | Set<unknown>;
 
-/** An `instance` keeps all of its state in properties. An `opaque` object may have hidden state. */
-export type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'secret' | 'opaque';
+/**
+ * No state holds the last two kinds, but a running method may. An `instance` of a class keeps all of its content in
+ * properties, so {@link copyGraph} can copy it. An `opaque` object may have hidden content.
+ */
+export type Kind = 'plain' | 'collection' | 'date' | 'binary' | 'secret' | 'instance' | 'opaque';
 
 /** Whether `value` has an identity: an object, an array or a function. */
 export function isReference(value: unknown): value is object {
@@ -150,8 +153,6 @@ export function copyGraph(root: unknown, convertLeaf = (leaf: unknown) => leaf):
  * machine.
  */
 export class Checkpoint {
-  /** Whether the fields reach an object whose content this checkpoint lacks. */
-  readonly hasOpaqueObjects: boolean = false;
   readonly #machine: object;
   readonly #copies = new Map<object, ShallowCopy>();
   readonly #prototypes = new Map<object, object | null>();
@@ -162,16 +163,13 @@ export class Checkpoint {
     const objects = new Set([machine]);
     for (const object of objects) {
       const prototype = Reflect.getPrototypeOf(object);
-      const inheritsData = object !== machine && hasDataPrototype(object);
-      if (inheritsData) objects.add(prototype!);
-      const kind = object === machine || inheritsData ? 'instance' : getKind(object);
-      if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);
-      else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object).restore);
+      const kind = getKind(object);
+      if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object).restore);
       else if (kind !== 'secret') {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);
         this.#prototypes.set(object, prototype);
-        for (const value of copy.getValues()) if (isReference(value)) objects.add(value);
+        for (const value of copy.getValues()) if (isReference(value) && !isEvent(value)) objects.add(value);
       }
     }
   }

@@ -9,7 +9,7 @@
  */
 import { findCallerFile, stableHash } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
-import { addScript, getFirstPrototype } from './evaluations.js';
+import { addScript } from './evaluations.js';
 import { loadInRealm, type RealmOptions } from '../realm/realm.js';
 
 /** The body of a function that returns a class. Old release files must keep working, so this is a format. */
@@ -74,7 +74,6 @@ interface LoadedScript {
 const PART = /(?:(\d+):)?(\d+)(?:@(\d+))?/g;
 const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
 
-const scriptsByPrototype = new WeakMap<object, ReleasedScript>();
 /** The scripts that have run, by name. A map is only kept once a stack has needed it. */
 const loaded = new Map<string, LoadedScript>();
 let localSources: LocalSources | undefined;
@@ -110,40 +109,7 @@ export function runScript(script: ReleasedScript): ReleasedClass {
   };
   const hasLibraries = [script, ...modules].some(({ sources }) => sources.some(isLibrary));
   const type = addScript(() => loadInRealm(realm, variables, load), hasLibraries);
-  scriptsByPrototype.set(type.prototype as object, script);
   return type;
-}
-
-/**
- * Evaluates the release of a class once more, for reading objects that another release has created. In this evaluation,
- * `instanceof` compares the names of the release's classes. Returns a class without a release as it is.
- */
-export function evaluateForOldObjects(type: ReleasedClass): ReleasedClass {
-  const script = scriptsByPrototype.get(getFirstPrototype(type));
-  if (!script) return type;
-  const whole = assembleLines(script, (part) => part.code.split('\n')).join('\n');
-  const names = new Set(whole.match(/(?<=\binstanceof )[A-Za-z_$][\w$]*(?:\.[A-Za-z_$][\w$]*)*/g));
-  const $$compareByName = (find: (name: string) => Function): void => {
-    for (const name of names) {
-      try {
-        const found = find(name);
-        // Other classes, such as `Map`, belong to the whole process.
-        if (whole.includes(Function.prototype.toString.call(found)))
-          Object.defineProperty(found, Symbol.hasInstance, { value: hasClassOfSameName });
-      } catch {
-        // The name is a local variable, or a word in a comment.
-      }
-    }
-  };
-  const end = script.code.lastIndexOf('return ');
-  const code = `${script.code.slice(0, end)}$$compareByName(($$name) => eval($$name)); ${script.code.slice(end)}`;
-  return runScript({ ...script, code, variables: { ...script.variables, $$compareByName } });
-}
-
-function hasClassOfSameName(this: Function, value: unknown): boolean {
-  for (let owner: object | null = Object(value); owner; owner = Reflect.getPrototypeOf(owner))
-    if (owner === this.prototype || owner.constructor?.name === this.name) return true;
-  return false;
 }
 
 /** A linked package is outside of `node_modules`, but its files are JavaScript. */

@@ -41,8 +41,6 @@ export function listTables(instance: object): readonly string[] {
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `${instance.constructor.name}.${name} ${problem}`);
     };
-    if ('snapshot' in instance)
-      refuse('is a table, which snapshot() cannot contain; remove that and restore()');
     if (names.some((other) => other !== name && getTable(instance, other) === field))
       refuse('holds the table of another field; call table() for each');
     for (const [index, options] of Object.entries(field.indexes))

@@ -17,7 +17,7 @@ import { isEvent } from '../api/event.js';
 import { hasLibraries } from './evaluations.js';
 import { hasRestarted, noteAbort, noteInterruption } from './interruptions.js';
 import type { Digest } from './digest.js';
-import { Intake, outsideOfState, type Owner, SPARSE_ARRAY } from './intake.js';
+import { Intake, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
 import {
   type AccessObserver,
@@ -70,13 +70,9 @@ export class UndoLog implements Owner {
     this.#values = this.#names.map((name) => this.#fields[name]);
   }
 
-  /**
-   * Describes the value that has aborted the run, if the state was to hold it. If some fields are not state,
-   * only a search of the whole state shows that.
-   */
+  /** Describes the value that has aborted the run, if the state cannot hold it. */
   get fault(): string | undefined {
-    const { derived, instance } = this.#machine;
-    return instance.snapshot || derived.names.size > 0 ? undefined : this.#intake.fault;
+    return this.#intake.fault;
   }
 
   /** Runs a command, once. If this throws, the machine is unchanged; check {@link isAborted} then. */
@@ -191,11 +187,10 @@ export class UndoLog implements Owner {
     return visible;
   }
 
-  /** Converts a value of the command to the value that `holder` keeps. */
-  store(value: unknown, holder: object, key?: unknown): unknown {
-    if (!isReference(value)) return this.#intake.take(value, key);
-    const stored = this.#intake.take(value, key, this.#mayBeState(holder, key));
-    this.#visible.set(stored as object, value);
+  /** Converts a value of the command to the value that the state keeps. */
+  store(value: unknown, key?: unknown): unknown {
+    const stored = this.#intake.take(value, key);
+    if (isReference(value)) this.#visible.set(stored as object, value);
     return stored;
   }
 
@@ -209,13 +204,6 @@ export class UndoLog implements Owner {
     if (handler) return handler.target;
     const isOwned = this.#visible.has(value) || value === this.#fields || immutables.has(value);
     return isOwned ? value : undefined;
-  }
-
-  #mayBeState(holder: object, key: unknown): boolean {
-    const { derived, instance } = this.#machine;
-    if (instance.snapshot) return false;
-    if (derived.names.size === 0) return true;
-    return holder === instance ? !derived.names.has(key as string) : !outsideOfState.has(holder);
   }
 
   #track(value: object, parent: Path | undefined, key: unknown): object {
@@ -242,14 +230,14 @@ export class UndoLog implements Owner {
     if (kind === 'collection') return new CollectionHandler(this, value as Collection);
     if (kind === 'plain' && Object.isExtensible(value))
       return Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value);
-    if (kind === 'instance' && Object.isExtensible(value)) return new InstanceHandler(this, value);
     if (value === this.#fields) {
       this.observer?.read(value, ALL_KEYS);
       return undefined;
     }
     if (kind === 'secret' || isImmutable(value) || isEvent(value)) return undefined;
-    const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
-    return isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value);
+    return Object.isFrozen(value)
+      ? new FrozenHandler(this, value, createEmpty(value))
+      : new SealedHandler(this, value);
   }
 
   #wrapFields(): void {
@@ -286,7 +274,7 @@ export class UndoLog implements Owner {
       if (!isKnown && isInherited(this.#machine.instance, name))
         this.#intake.refuse('a field that hides a method', name);
       if (isKnown && unwrap(value) === before) this.#setField(name, before);
-      else if (!isEvent(value)) this.#setField(name, this.store(value, fields, name));
+      else if (!isEvent(value)) this.#setField(name, this.store(value, name));
     }
     this.#noteFieldWrites(names);
     this.#intake.finish();
@@ -372,21 +360,13 @@ abstract class Handler<Target extends object> implements ProxyHandler<Target>, P
   }
 }
 
-/** Guards a value whose changes are invisible: the run aborts only if the command uses the value. */
-class OpaqueHandler extends Handler<object> {
+/** Guards an object that is neither extensible nor frozen. The run aborts only if the command uses it. */
+class SealedHandler extends Handler<object> {
   get(_target: object, key: string | symbol): unknown {
     return key === HANDLER ? this : this.log.abort();
   }
 
   getOwnPropertyDescriptor(): never {
-    return this.log.abort();
-  }
-
-  apply(): never {
-    return this.log.abort();
-  }
-
-  construct(): never {
     return this.log.abort();
   }
 }
@@ -467,7 +447,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
         : this.log.abort();
     if (this.#deleted?.has(key)) this.#deleteEarly();
     this.save(key);
-    const stored = this.log.store(value, target, key);
+    const stored = this.log.store(value, key);
     (target as Properties)[key] = stored;
     this.log.noteWrite(this, key, stored);
     return true;
@@ -507,21 +487,6 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
   #applyDeletions(): void {
     for (const key of this.#deleted ?? []) Reflect.deleteProperty(this.target, key);
     this.#deleted?.clear();
-  }
-}
-
-/** Accessors of the class receive the proxy as `this`, like its methods. */
-class InstanceHandler extends ObjectHandler<object> {
-  override get(target: object, key: string | symbol): unknown {
-    if (key !== HANDLER) this.log.observer?.read(target, key);
-    return key === HANDLER || Object.hasOwn(target, key)
-      ? super.get(target, key)
-      : Reflect.get(target, key, this.proxy);
-  }
-
-  override set(target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
-    const isOfClass = key in target && !Object.hasOwn(target, key);
-    return isOfClass ? Reflect.set(target, key, value, receiver) : super.set(target, key, value, receiver);
   }
 }
 
@@ -571,7 +536,7 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const { log, target } = this;
     log.observer?.write(target, ALL_KEYS);
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
-    const stored = items.map((item) => log.store(item, target));
+    const stored = items.map((item) => log.store(item));
     const removed = target.slice(from, from + Math.max(0, Math.trunc(count) || 0));
     log.observer?.replace?.(removed, items);
     const keptCount = target.length - from - removed.length;
@@ -615,7 +580,7 @@ const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
     const { length } = target;
     log.onRollback(() => (target.length = length));
     for (const item of items) {
-      const stored = log.store(item, target);
+      const stored = log.store(item);
       log.noteWrite(self, target.length, stored);
       target.push(stored);
     }
@@ -783,11 +748,10 @@ const COLLECTION_METHODS = new Map([
   ...replaceMethods<CollectionHandler>(Map.prototype, {
     ...SHARED_METHODS,
     get: (self, key) => self.read(self.log.find(key)),
-    set: (self, key, value) =>
-      self.write(self.log.store(key, self.target), self.log.store(value, self.target, key)),
+    set: (self, key, value) => self.write(self.log.store(key), self.log.store(value, key)),
   }),
   ...replaceMethods<CollectionHandler>(Set.prototype, {
     ...SHARED_METHODS,
-    add: (self, key) => self.write(self.log.store(key, self.target), undefined),
+    add: (self, key) => self.write(self.log.store(key), undefined),
   }),
 ]);

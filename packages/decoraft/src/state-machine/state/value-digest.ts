@@ -1,10 +1,9 @@
 /**
  * Adds the values that a call has stored to a digest. Equal runs must give equal digests on all replicas, although
- * their caches and derived fields differ. There are three ways, from which `calls/protect-fields.ts` chooses:
+ * their caches differ. There are two ways:
  *
  * - {@link digestWrites} takes the writes that an undo log has seen. This is the usual way.
  * - {@link digestFields} takes the whole state, after code that has processed the whole state anyway.
- * - {@link digestSample} takes a bounded part of the state, if the writes may differ harmlessly.
  */
 import {
   compareText,
@@ -18,11 +17,6 @@ import { isEvent } from '../api/event.js';
 import { Digest } from './digest.js';
 import { isState, type NamedMachine } from './machine-state.js';
 import { type Collection, getKind, isImmutable, isReference, type Properties } from './object-graph.js';
-
-/** A sample ends after this many properties, elements and entries. */
-const SAMPLED_PARTS = 256;
-/** A sample has this many characters of each string, and as many bytes of binary data. */
-const SAMPLED_LENGTH = 1_024;
 
 /**
  * After this many characters, further strings only count by their lengths. A loop that appends to a string stores
@@ -92,35 +86,24 @@ export function digestWrites(digest: Digest, writes: readonly Write[], findPath:
   walk.finish();
 }
 
-/** Adds nothing for a machine with its own `snapshot()`, whose fields need not be equal on all replicas. */
 export function digestFields(digest: Digest, machine: NamedMachine): void {
   new ValueWalk(digest).addFields(machine);
-}
-
-/** Like {@link digestFields}, but only adds the values that are nearest to the fields. */
-export function digestSample(digest: Digest, machine: NamedMachine): void {
-  new ValueWalk(digest, undefined, SAMPLED_PARTS, SAMPLED_LENGTH).addFields(machine);
 }
 
 /** Visits values breadth first. Recursion could overflow the stack. */
 class ValueWalk {
   readonly #digest: Digest;
   readonly #findPath: FindPath | undefined;
-  readonly #maxLength: number;
-  #partsLeft: number;
   #charactersLeft = MAX_CHARACTERS;
   /** The objects to visit, with their numbers. Created on first use: many commands store only primitives. */
   #objects: Map<object, number> | undefined;
 
-  constructor(digest: Digest, findPath?: FindPath, maxParts = Infinity, maxLength = Infinity) {
+  constructor(digest: Digest, findPath?: FindPath) {
     this.#digest = digest;
     this.#findPath = findPath;
-    this.#partsLeft = maxParts;
-    this.#maxLength = maxLength;
   }
 
   addFields(machine: NamedMachine): void {
-    if (machine.instance.snapshot) return;
     const fields = machine.instance as unknown as Properties;
     for (const name of Object.keys(fields).toSorted(compareText))
       if (isState(machine, name) && !isEvent(fields[name])) this.#addPart(name, fields[name]);
@@ -149,13 +132,12 @@ class ValueWalk {
   #addText(text: string): void {
     const digest = this.#digest.addWord(TAG.string);
     if (this.#charactersLeft <= 0) return void digest.addWord(text.length);
-    const part = text.length > this.#maxLength ? text.slice(-this.#maxLength) : text;
-    this.#charactersLeft -= part.length;
-    digest.addText(part);
+    this.#charactersLeft -= text.length;
+    digest.addText(text);
   }
 
   #addMemory(memory: object): void {
-    const bytes = normalizeNaN(memory, getBytes(memory).subarray(0, this.#maxLength));
+    const bytes = normalizeNaN(memory, getBytes(memory));
     this.#digest
       .addWord(TAG.binary)
       .addText(getMemoryClass(memory)?.name ?? '')
@@ -197,32 +179,27 @@ class ValueWalk {
     else if (isSecret(object)) digest.addWord(TAG.secret).addText(readSecret(object));
   }
 
-  /** Starts at the end, where a sample finds the latest elements. */
   #addElements(array: readonly unknown[]): void {
     this.#digest.addWord(TAG.array).addWord(array.length);
-    for (let at = array.length - 1; at >= 0 && this.#partsLeft > 0; at--) {
+    for (let at = array.length - 1; at >= 0; at--) {
       // An array with holes may be far longer than its contents.
       if (!(at in array)) return this.#addProperties(array as unknown as Properties);
-      this.#partsLeft -= 1;
       this.add(array[at]);
     }
   }
 
   #addEntries(collection: Collection): void {
     this.#digest.addWord(collection instanceof Map ? TAG.map : TAG.set).addWord(collection.size);
-    if (collection.size > this.#partsLeft) return;
     for (const [key, value] of collection.entries()) this.#addPart(key, value);
   }
 
   #addProperties(object: Properties): void {
-    if (this.#partsLeft <= 0) return;
-    const keys = this.#partsLeft === Infinity ? Object.keys(object) : listFewKeys(object);
+    const keys = Object.keys(object);
     this.#digest.addWord(TAG.object).addWord(keys.length);
     for (const key of keys) this.#addPart(key, object[key]);
   }
 
   #addPart(key: unknown, value: unknown): void {
-    this.#partsLeft -= 1;
     this.add(key);
     this.add(value);
   }
@@ -241,18 +218,4 @@ function hashPath(path: Path): number {
     step.hash = digest.addText(isReference(step.key) ? '' : String(step.key)).value;
   }
   return path.hash!;
-}
-
-/** For each object that was too large for a sample, enough of its keys to show that it still is. */
-const keysOfLargeObjects = new WeakMap<object, readonly string[]>();
-
-/** Returns no keys for an object that is too large for a sample. Counting them at each command would be slow. */
-function listFewKeys(object: object): readonly string[] {
-  if (keysOfLargeObjects.get(object)?.every((key) => Object.hasOwn(object, key))) return [];
-  const keys = Object.keys(object);
-  if (keys.length <= SAMPLED_PARTS) return keys;
-  // Queues and stacks delete their middle keys last.
-  const start = Math.floor((keys.length - SAMPLED_PARTS - 1) / 2);
-  keysOfLargeObjects.set(object, keys.slice(start, start + SAMPLED_PARTS + 1));
-  return [];
 }

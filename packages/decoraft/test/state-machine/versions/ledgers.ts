@@ -82,13 +82,8 @@ export class SecondOnlyLedger extends StateMachine {
   totals = new Map<string, number>();
   ticks = 0;
   over = 0;
-  isRestored = false;
 
   @sub onAdded = event<() => number>();
-
-  override restored(): void {
-    this.isRestored = true;
-  }
 
   @cmd add(amount: number, name = 'all'): number {
     const total = (this.totals.get(name) ?? 0) + amount;

@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '047c12b356db',
+    id: '640ffcf04cc6',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -20,9 +20,9 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'e341d7d1d800',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

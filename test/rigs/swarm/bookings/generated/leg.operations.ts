@@ -6,7 +6,7 @@ import { TABLE } from './leg.table.js';
 
 export const Leg: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'dd3ce49ec79f',
+    id: '5e2086534300',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -18,9 +18,9 @@ export const Leg: typeof Source = defineOperations(Source, TABLE, {
       'command start': '923539456a73',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './tour.table.js';
 
 export const Tour: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '9649b5a155a7',
+    id: '1fffe3870f47',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -20,9 +20,9 @@ export const Tour: typeof Source = defineOperations(Source, TABLE, {
       'command start': 'a96ceeb9eeaf',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {

@@ -6,7 +6,7 @@ import { TABLE } from './faulty-flow.table.js';
 
 export const FaultyFlow: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '59f3ddf9f5f6',
+    id: '2641adeca052',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -19,13 +19,13 @@ export const FaultyFlow: typeof Source = defineOperations(Source, TABLE, {
       'command start': '5871dabba0ef',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
-      'index $calls': '33602bca03ec',
-      'index $running': '33602bca03ec',
-      'index byState': '33602bca03ec',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
     },
   },
   sources: {
-    '../faulty.machine.ts': '72998f8d',
+    '../faulty.machine.ts': '93f2af59',
   },
 });
 export type FaultyFlow = Source;

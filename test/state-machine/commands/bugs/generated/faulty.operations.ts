@@ -11,7 +11,7 @@ export const Faulty: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8400338e14b7',
+    id: 'f1e71b3ff036',
     release: 1,
     fingerprint: {
       access: 'd48ef72f6b7a',
@@ -20,12 +20,12 @@ export const Faulty: typeof Source = defineOperations(Source, TABLE, {
       'command refundLater': '95bf565cecdd',
       'command refuse': 'fd92cddf20e7',
       'field broken': 'b133ce779030',
-      hooks: 'c9c3d54c85c0',
-      'index byCredits': '2433ed3e4da4',
+      hooks: 'fef6912f46fd',
+      'index byCredits': '9eb55e0f1035',
     },
   },
   sources: {
-    '../faulty.machine.ts': '72998f8d',
+    '../faulty.machine.ts': '93f2af59',
   },
 });
 export type Faulty = Source;

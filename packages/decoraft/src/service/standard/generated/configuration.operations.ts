@@ -2,23 +2,21 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Configuration as Source } from '../configuration.machine.js';
-import { default as release2 } from '../releases/configuration/0002-82b4c92d0f71.release.js';
 import { TABLE } from './configuration.table.js';
 
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '82b4c92d0f71',
-    release: 2,
+    id: '27c223a593c0',
+    release: 1,
     fingerprint: {
-      hooks: 'de08eab205a7',
+      hooks: 'e281717651d9',
+      bundle: '50ca85d7045a',
     },
   },
   takesArguments: true,
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
-    '../configuration.machine.ts': 'd7f75320',
+    '../configuration.machine.ts': '244a94ce',
   },
 });
 export type Configuration = Source;

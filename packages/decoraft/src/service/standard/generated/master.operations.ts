@@ -2,23 +2,21 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Master as Source } from '../master.machine.js';
-import { default as release2 } from '../releases/master/0002-38badc722398.release.js';
 import { TABLE } from './master.table.js';
 
 export const Master: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '38badc722398',
-    release: 2,
+    id: '4d1fb77c2d0c',
+    release: 1,
     fingerprint: {
-      hooks: '4b8c81a397d3',
+      hooks: 'caca1aaf1af0',
+      bundle: 'd32e128f36a3',
     },
   },
   takesArguments: true,
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
-    '../master.machine.ts': 'd448095a',
+    '../master.machine.ts': '6908a5d6',
   },
 });
 export type Master = Source;

@@ -54,12 +54,9 @@ export class StateComparisonSampler {
   }
 }
 
-/** Returns the encoded state, or `undefined` if it is too large, streamed or invalid. */
+/** Returns the encoded state, or `undefined` if it is too large or invalid. */
 export function encodeForComparison(machine: RegisteredMachine): Uint8Array | undefined {
   const pieces: Uint8Array[] = [];
-  // A streaming `snapshot()` first copies the whole state, which is expensive for large states.
-  if (machine.instance.snapshot && machine.instance.snapshot.constructor.name !== 'Function')
-    return undefined;
   try {
     const source = openMachineState(machine);
     let size = 0;

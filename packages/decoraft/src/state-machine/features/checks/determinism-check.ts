@@ -23,7 +23,7 @@ import { getClassSources, hasPrivateMethods } from '../../state/private-fields.j
 import { getTable, hideTables } from '../../state/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 import { noteInterruption } from '../../state/interruptions.js';
-import { findRealm, instantiate, runPure } from '../../realm/realm.js';
+import { instantiate } from '../../realm/realm.js';
 
 /** One run of a command, with copies of its output. */
 class ObservedRun implements Trace {
@@ -173,7 +173,7 @@ function toJson(value: object): string {
  *
  * If the constructor has no parameters, it creates the copy, once. Otherwise the copy only has what
  * `StateMachine` creates and what the state contains. Machines that need more cannot have a copy: those with
- * derived fields that only the constructor can create, or with `#` methods.
+ * `#` members.
  */
 export class ShadowMachine {
   readonly machine: RegisteredMachine;
@@ -244,9 +244,8 @@ export interface NondeterministicCommand {
   /** The log index of the entry at which it ran. */
   readonly index: number;
   /**
-   * The part of the behaviour that differs. `rollback`: the command threw but changed the state, usually
-   * because `snapshot()` reads state outside of the fields; `first` is then the value after the command, and
-   * `second` the value before.
+   * The part of the behaviour that differs. `rollback`: the command threw but changed the state. `first` is then
+   * the value after the command, and `second` the value before.
    */
   readonly what: 'result' | 'events' | 'timers' | 'state' | 'rollback';
   /** The path to the difference: `.total` is the field of that name; empty for the whole value. */
@@ -265,7 +264,7 @@ const CLOCK_OFFSET_MS = 3_600_000;
  * verifier stay equal.
  *
  * {@link StateComparisonSampler} selects the commands that run twice. Machines are not verified if their state
- * is larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Nor is a
+ * is larger than a megabyte, or if they cannot be copied, see {@link ShadowMachine}. Nor is a
  * command that changes other entities. Side
  * effects outside of the machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()`
  * is not.
@@ -372,7 +371,6 @@ function stateDifference(first: RegisteredMachine, second: RegisteredMachine): D
 /** Returns the state for comparing values. */
 function getState(machine: RegisteredMachine): unknown {
   const { instance } = machine;
-  if (instance.snapshot) return runPure(findRealm(instance), () => instance.snapshot!());
   const fields = Object.entries(instance).filter(
     ([name, value]) => isState(machine, name) && !isEvent(value),
   );

@@ -14,7 +14,7 @@ import { encodeForComparison, StateComparisonSampler } from './comparison-sample
  * - For every query, each field: whether it exists, what it refers to, and its number of elements.
  * - For the queries that {@link StateComparisonSampler} selects, the whole encoded state.
  *
- * `@derived` fields are not state and not compared. Not detected: changes deep in a state of more than a
+ * Not detected: changes deep in a state of more than a
  * megabyte or in a machine that streams its state, and changes that the query reverts itself.
  */
 export class ReadOnlyQueryVerifier implements QueryVerifier {
@@ -49,8 +49,6 @@ type Fields = ReadonlyMap<string, FieldSummary>;
 function getFields(machine: RegisteredMachine): Fields {
   const { instance } = machine;
   const fields = new Map<string, FieldSummary>();
-  // A machine with its own `snapshot()` may keep other data in its fields.
-  if (instance.snapshot) return fields;
   for (const [name, value] of Object.entries(instance)) {
     if (isState(machine, name) && !isEvent(value)) fields.set(name, { value, size: countElements(value) });
   }

@@ -5,7 +5,7 @@ import type { NewTransaction, Participant } from '../../replica/registry/instanc
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { UndoLog } from '../../state/undo-log.js';
-import type { Entity, RehearsedSleep } from './entity.js';
+import type { Entity } from './entity.js';
 import type { EntityStore } from './entity-store.js';
 import { MeteredCommand } from './meter.js';
 
@@ -32,19 +32,15 @@ export class EntityChange implements Participant {
   /** `undefined` for a new entity. */
   readonly #entriesBefore: Entries | undefined;
   #entries = NO_ENTRIES;
-  /** Whether {@link #entries} must still be computed from a copy, because the entity has hooks. */
-  #lacksEntries = false;
-  /** The final fields of an entity with hooks, which has proved that it can wake from them. */
-  #sleeping: RehearsedSleep | undefined;
   /** Whether a rollback must drop the instance. The entity then wakes from its encoded state. */
-  #needsNewInstance: boolean;
+  #needsNewInstance = false;
 
   /** Wakes the entity. Throws like `EntityStore.wake`. */
   constructor(options: ChangeOptions) {
     const { core, entity, invocation, store, transaction } = options;
     const machine = store.wake(entity);
     const { obstacles, position } = transaction;
-    const { exists, hasHooks, header } = entity;
+    const { exists, header } = entity;
     const session =
       machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
     this.machine = machine;
@@ -53,8 +49,6 @@ export class EntityChange implements Participant {
     this.#store = store;
     this.#entity = entity;
     this.#session = session;
-    // Undoing the fields may run the hooks on derived fields that are filled already.
-    this.#needsNewInstance = hasHooks;
     if (header.meter ?? position.principal?.quotas) {
       this.#charge = new MeteredCommand({
         quotas: core.quotas,
@@ -67,11 +61,9 @@ export class EntityChange implements Participant {
         addsSession: session !== undefined && !header.sessions.includes(session),
       });
     }
-    this.isRebuildable = hasHooks || this.#charge?.isExact === true;
+    this.isRebuildable = this.#charge?.isExact === true;
     if (exists && this.#hasIndexes)
-      this.#entriesBefore = store.indexer.complete(header.entries, () =>
-        hasHooks ? store.copyAwake(entity) : machine,
-      );
+      this.#entriesBefore = store.indexer.complete(header.entries, () => machine);
   }
 
   get #hasIndexes(): boolean {
@@ -79,21 +71,13 @@ export class EntityChange implements Participant {
   }
 
   inspect({ isDestroyed, machine }: RunningCommand): void {
-    const isOwn = machine === this.machine;
     const hasEntries = this.#hasIndexes && !isDestroyed;
-    const { hasHooks } = this.#entity;
-    const entries =
-      hasEntries && !hasHooks ? this.#store.indexer.read(machine, this.#entriesBefore) : NO_ENTRIES;
-    if (!isOwn) return;
-    this.#entries = entries;
-    this.#lacksEntries = hasEntries && hasHooks;
+    const entries = hasEntries ? this.#store.indexer.read(machine, this.#entriesBefore) : NO_ENTRIES;
+    if (machine === this.machine) this.#entries = entries;
   }
 
   getEntries(): PendingEntries {
-    const store = this.#store;
     const entity = this.#entity;
-    if (this.#lacksEntries) this.#entries = store.indexer.read(store.copyAwake(entity), this.#entriesBefore);
-    this.#lacksEntries = false;
     return { entity: entity.key, stored: entity.header.entries, after: this.#entries };
   }
 
@@ -114,23 +98,18 @@ export class EntityChange implements Participant {
   prepare(command: RunningCommand): void {
     this.#needsNewInstance = this.isRebuildable;
     if (command.isDestroyed) return;
-    // An entity with hooks has its final fields only now.
-    this.#lacksEntries = this.#hasIndexes && this.#entity.hasHooks;
-    const { after } = this.getEntries();
-    this.#charge?.verify(after, command);
-    if (this.#entity.hasHooks) this.#sleeping = this.#entity.rehearseSleep(this.#store.machine);
+    this.#charge?.verify(this.#entries, command);
   }
 
   commit({ invocation, isDestroyed, newOwner }: RunningCommand, log: UndoLog | undefined): void {
     const entity = this.#entity;
     const { header } = entity;
-    const hasKnownWrites = entity.exists && !isDestroyed && !entity.hasHooks;
+    const hasKnownWrites = entity.exists && !isDestroyed;
     this.#options.core.live
       .find(this.machine.id)
       ?.invalidateEntity(entity.key, hasKnownWrites ? log : undefined);
     if (isDestroyed) return this.#store.destroy(entity);
     const session = this.#session;
-    if (this.#sleeping) entity.continueAs(this.#sleeping);
     header.entries = this.#entries;
     header.meter = this.#charge?.meter;
     header.owner = newOwner ?? header.owner;

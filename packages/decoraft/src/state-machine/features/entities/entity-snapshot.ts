@@ -1,7 +1,8 @@
-/** The entities of a machine in a snapshot: one chunk with all that their rows do not contain. */
+/** The entities of a machine in a snapshot: all that their rows do not contain. */
 import { DecoraftError, isObject } from '../../../base/index.js';
-import type { MachineDecoder } from '../../state/machine-decoder.js';
-import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
+import type { StateDecoder } from '../../state/decoder.js';
+import { StateSource } from '../../state/state-source.js';
+import { decodeStored } from '../../state/machine-state.js';
 
 const FORMAT = 3;
 
@@ -33,17 +34,18 @@ export const NO_ENTITIES: EntitiesHead = {
   migration: undefined,
 };
 
-export function encodeEntitiesHead(head: EntitiesHead, name: string): MachineStateSource {
+export function encodeEntitiesHead(head: EntitiesHead, name: string): StateSource {
   const counts = [...head.counts]
     .filter(([, count]) => count > 0)
     .toSorted(([left], [right]) => left - right);
-  return new StreamSource([{ entities: FORMAT, ...head, counts: new Map(counts) }].values(), name);
+  // The array tells this from the fields of a single machine.
+  return new StateSource([{ entities: FORMAT, ...head, counts: new Map(counts) }], name);
 }
 
 /** @throws DecoraftError `Corrupted`; `SchemaMismatch` if the snapshot has a single machine instead. */
-export function decodeEntitiesHead(decoder: MachineDecoder, name: string): EntitiesHead {
-  const decoded = decoder.end(`machine ${name}`);
-  const [head] = decoded.kind === 'stream' ? decoded.chunks : [];
+export function decodeEntitiesHead(decoder: StateDecoder, name: string): EntitiesHead {
+  const decoded = decodeStored(decoder, `machine ${name}`);
+  const [head] = Array.isArray(decoded) ? (decoded as unknown[]) : [];
   if (isObject(head) && 'entities' in head && head.entities === FORMAT)
     return head as unknown as EntitiesHead;
   const message = `the snapshot contains a single machine ${name}, but this build hosts entities under that name; give them another name`;

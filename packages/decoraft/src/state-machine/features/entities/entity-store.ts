@@ -12,9 +12,9 @@
  * - `entity-change.ts`: an entity within a transaction. `entity-visit.ts`: one that a nested call has reached.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
- * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
- * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, when it wakes the
- * entity after a switch. The record then marks the entity as failed, until the next release.
+ * Replicas sleep and wake an entity at different times, so neither may fail on its own. A constructor or a
+ * migration may still refuse a record, when it wakes the entity after a switch. The record then marks the entity as
+ * failed, until the next release.
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
@@ -30,8 +30,8 @@ import type { Ownership } from '../../replica/registry/seams.js';
 import type { TableStores } from '../../replica/tables/table-stores.js';
 import type { Timer } from '../../replica/timers/timers.js';
 import { reportBug } from '../../state/bugs.js';
-import type { MachineDecoder } from '../../state/machine-decoder.js';
-import type { MachineStateSource } from '../../state/state-source.js';
+import type { StateDecoder } from '../../state/decoder.js';
+import type { StateSource } from '../../state/state-source.js';
 import { digestFields } from '../../state/value-digest.js';
 import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
@@ -84,8 +84,6 @@ export class EntityStore {
   readonly #options: EntityStoreOptions;
   readonly #rows: EntityRows;
   readonly #cache: EntityCache;
-  /** The key of the last query, if that may have filled derived fields. */
-  #queried: string | undefined;
   /** The number of entities by the version of their records. */
   #counts = new Map<number, number>();
   #migration: Migration | undefined;
@@ -139,8 +137,6 @@ export class EntityStore {
   load(key: unknown): Entity {
     if (typeof key === 'string') this.#options.ownership.assertHolds(this.machine.id, key);
     const cached = this.#cache.get(key as string);
-    if (this.#queried !== undefined) this.#countQuery(this.#cache.get(this.#queried));
-    this.#queried = undefined;
     this.#cache.trim(cached);
     if (cached?.switchCount === this.#switchCount) {
       cached.uses += 1;
@@ -172,11 +168,9 @@ export class EntityStore {
     if (entity.exists) this.#cache.add(entity);
   }
 
-  /** Must follow the nested calls of an entity. Its queries may have filled derived fields. */
+  /** Must follow the nested calls of an entity. */
   noteVisited(entity: Entity): void {
-    const cached = this.#cache.get(entity.key);
-    if (cached?.machine?.derived.names.size) this.#countQuery(cached);
-    this.#cache.trim(cached);
+    this.#cache.trim(this.#cache.get(entity.key));
   }
 
   #drop(entity: Entity): void {
@@ -210,19 +204,12 @@ export class EntityStore {
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
   read(key: unknown): RegisteredMachine {
-    const machine = this.wakeLocally(this.load(key));
-    if (machine.derived.names.size > 0) this.#queried = machine.key;
-    return machine;
+    return this.wakeLocally(this.load(key));
   }
 
   /** See `InstanceKeys.copy`. */
   copy(key: string, record = this.readRecord(key)): RegisteredMachine {
     return this.wakeLocally(new Entity(this, key, record));
-  }
-
-  /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
-  copyAwake(entity: Entity): RegisteredMachine {
-    return entity.rehearseSleep(this.machine).copy;
   }
 
   /** Like {@link wake}, but does not mark the entity as failed. */
@@ -238,7 +225,7 @@ export class EntityStore {
   }
 
   #describeWake({ key }: Entity): UserCall {
-    return { machine: this.machine, method: `the migration or a hook of ${this.machine.name}`, key };
+    return { machine: this.machine, method: `the constructor or migration of ${this.machine.name}`, key };
   }
 
   #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
@@ -274,7 +261,7 @@ export class EntityStore {
       this.#count((header.version = version), 1);
     }
     if (!entity.exists) this.#create(entity);
-    if (!entity.hasHooks) entity.state = undefined;
+    entity.state = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
     header.changedAt = this.#options.getIndex();
@@ -282,11 +269,10 @@ export class EntityStore {
     this.#markChanged(entity);
   }
 
-  /** Adds what no undo log has seen: the results of a constructor, a migration, the hooks and the indexes. */
-  #digest({ exists, hasHooks, header, machine, state }: Entity): void {
+  /** Adds what no undo log has seen: the results of a constructor, a migration and the indexes. */
+  #digest({ exists, header, machine }: Entity): void {
     const digest = this.#options.calls.digest.running;
-    if (hasHooks) digest.addBytes(state!);
-    else if (!exists || header.version !== this.version) digestFields(digest, machine!);
+    if (!exists || header.version !== this.version) digestFields(digest, machine!);
     for (const { key, value } of header.entries) digest.addText(key).addBytes(value);
   }
 
@@ -497,7 +483,7 @@ export class EntityStore {
   }
 
   /** Returns the state in addition to the rows, for a snapshot. */
-  openView(): MachineStateSource {
+  openView(): StateSource {
     const head = {
       counts: this.#counts,
       timerCount: this.timerCount,
@@ -508,7 +494,7 @@ export class EntityStore {
   }
 
   /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
-  decode(stored: MachineDecoder | undefined, active: RegisteredMachine): () => void {
+  decode(stored: StateDecoder | undefined, active: RegisteredMachine): () => void {
     const { counts, migration, timerCount, userBytes } = stored
       ? decodeEntitiesHead(stored, active.name)
       : NO_ENTITIES;
@@ -537,11 +523,9 @@ export class EntityStore {
   }
 
   #instantiate(entity: Entity): void {
-    const { getVersion, machine } = this.#options;
+    const { machine } = this.#options;
     try {
       entity.machine = entity.instantiate(machine);
-      const isMigrated = entity.exists && entity.header.version !== getVersion();
-      if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.active);
     } catch (thrown) {
       rethrowFault();
       reportBug({ ...machine.active, key: entity.key }, 'constructor', thrown);
@@ -549,12 +533,6 @@ export class EntityStore {
     }
     entity.footprint.grow(Infinity);
     if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
-  }
-
-  #countQuery(entity: Entity | undefined): void {
-    if (!entity) return;
-    entity.footprint.addQuery();
-    this.#cache.recount(entity);
   }
 
   /** Returns false if the entity needs another visit. */
@@ -589,9 +567,7 @@ export class EntityStore {
         { machine, method: `an index of ${machine.name}`, key: entity.key },
         () => {
           const tables = this.#options.tables.open(this.wake(entity));
-          const awake = entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine;
-          const entries = this.indexer.rebuild(entity.header.entries, awake);
-          if (entity.hasHooks) entity.continueAs(entity.rehearseSleep(this.machine));
+          const entries = this.indexer.rebuild(entity.header.entries, entity.machine);
           this.#setEntries(entity, entries);
           tables?.commit();
         },

@@ -1,4 +1,3 @@
-import { callGuard } from '../../../base/index.js';
 import type { Invocation } from '../../replica/execution/running-command.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { NewTransaction, Participant, Visit } from '../../replica/registry/instances.js';
@@ -46,8 +45,6 @@ export class EntityVisit implements Visit {
 
   leave(): void {
     const entity = this.#entity;
-    // A stopped query may have filled half of a derived field. Such an entity always has its encoded state.
-    if (callGuard.fault && entity.state) entity.machine = undefined;
     if (!this.#hasCommitted) this.#store.adopt(entity);
     this.#store.noteVisited(entity);
   }

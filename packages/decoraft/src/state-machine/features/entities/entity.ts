@@ -9,15 +9,7 @@ import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Shortage } from '../../replica/common/shortage.js';
 import type { Timer, TimerStore } from '../../replica/timers/timers.js';
-import {
-  adoptState,
-  callRestoredHook,
-  decodeMachineState,
-  encodeMachineState,
-  getFields,
-  restoreMachineState,
-  tryCopyFields,
-} from '../../state/machine-state.js';
+import { copyFields, encodeMachineState, getFields, restoreMachineState } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
 import { findDeclaredOwner } from '../../replica/timers/attribution.js';
@@ -37,16 +29,11 @@ interface Store extends SemanticsSource {
   noteSaved(key: string, recordBytes: number): void;
 }
 
-/** The encoded fields of an awake entity, and a copy that has woken from them. */
-export interface RehearsedSleep extends StoredFields {
-  readonly copy: RegisteredMachine;
-}
-
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity extends CacheItem implements RowSource, TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
-  /** The encoded fields, at `header.version`; `undefined` after a command, unless it {@link hasHooks}. */
+  /** The encoded fields, at `header.version`; `undefined` after a command. */
   state: Uint8Array | undefined;
   /**
    * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
@@ -97,12 +84,6 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     this.indexed = toIndexed(this.header);
   }
 
-  /** Whether code of its class runs when this awake entity sleeps or wakes, and could refuse its fields. */
-  get hasHooks(): boolean {
-    const { instance } = this.machine!;
-    return instance.restored !== undefined || instance.snapshot !== undefined;
-  }
-
   get declaredOwner(): string | undefined {
     return findDeclaredOwner(this.machine!.instance, this.key, this.header.owner);
   }
@@ -148,25 +129,22 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
 
   /** Returns the size of the key and the state of the awake entity. */
   measure(): number {
-    const machine = this.machine!;
-    const given = machine.instance.snapshot && decodeMachineState(machine, this.#encodeFields(machine).state);
-    const parts = given?.kind === 'stream' ? given.chunks : [given ? given.state : getFields(machine)];
-    this.#maxBytes = this.key.length + weighState(parts);
+    this.#maxBytes = this.key.length + weighState([getFields(this.machine!)]);
     return this.#maxBytes;
   }
 
   /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
   isLargerThan(bytes: number): boolean {
-    const { derived, pending } = this.machine!;
+    const { pending } = this.machine!;
     // The undo log does not count an object that moves into the state from another field.
-    const isBounded = !this.hasHooks && derived.names.size + pending.names.size === 0;
+    const isBounded = pending.names.size === 0;
     return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
   }
 
   /**
    * Returns a new instance of the active class with the fields of the record, migrated if necessary.
    *
-   * @throws What a constructor or hook throws.
+   * @throws What a constructor or migration throws.
    */
   instantiate(machine: VersionedMachine): RegisteredMachine {
     const { header, state } = this;
@@ -179,38 +157,14 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     );
   }
 
-  /**
-   * Encodes the fields of the awake entity, and wakes a copy from them.
-   *
-   * @throws What a hook throws. The entity is then asleep, with its earlier fields.
-   */
-  rehearseSleep(active: RegisteredMachine): RehearsedSleep {
-    try {
-      const fields = this.#encodeFields(this.machine!);
-      return { ...fields, copy: this.#create(active, fields) };
-    } catch (thrown) {
-      this.machine = undefined;
-      throw thrown;
-    }
-  }
-
-  /** Must precede the commit of an entity with hooks. It continues as the copy, like one that has slept. */
-  continueAs({ copy, deletedFields, state }: RehearsedSleep): void {
-    this.machine = copy;
-    this.footprint.grow(Infinity);
-    // A copy, because a view would keep the encoder's whole buffer.
-    this.state = new Uint8Array(state);
-    this.header.deletedFields = deletedFields;
-  }
-
   readonly #grow = (bytes: number): void => {
     this.#maxBytes += bytes;
     this.footprint.grow(bytes);
   };
 
   #encodeFields(machine: RegisteredMachine): StoredFields {
-    const { derived, instance, name, pending } = machine;
-    const state = encodeMachineState({ derived, instance, pending, name: `${name}['${this.key}']` });
+    const { instance, name, pending } = machine;
+    const state = encodeMachineState({ instance, pending, name: `${name}['${this.key}']` });
     return { state, deletedFields: listDeletedFields(machine) };
   }
 
@@ -229,11 +183,8 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     setKey(instance, key);
     hideTables(instance, active.tables);
     // The initial values may be constants of the program, so they need copies, unless stored fields replace them all.
-    const hasHooks = instance.restored !== undefined || instance.snapshot !== undefined;
-    if (hasHooks || (!fields && !tryCopyFields(machine))) adoptState(machine, machine.name);
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
-    // Also for a new entity, which must not differ from one that has slept.
-    callRestoredHook(machine);
+    else copyFields(instance, machine.name);
     return bindEvents(machine);
   }
 

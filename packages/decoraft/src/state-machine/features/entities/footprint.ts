@@ -25,7 +25,6 @@ export class Footprint {
   #addedBytes = Infinity;
   /** No measurement shows that a part of a string keeps the whole argument. Only sleep frees those. */
   #argumentBytes = 0;
-  #queries = 0;
 
   grow(bytes: number): void {
     this.#addedBytes += bytes;
@@ -33,12 +32,6 @@ export class Footprint {
 
   addArguments(bytes: number): void {
     this.#argumentBytes += bytes;
-  }
-
-  /** A query may fill derived fields unobserved. Measures after queries 1, 2, 4 and so on, then every 64th. */
-  addQuery(): void {
-    const count = ++this.#queries;
-    if ((count & (count - 1)) === 0 || count % 64 === 0) this.grow(Infinity);
   }
 
   estimate({ header, machine, state }: Measured): number {

@@ -45,7 +45,7 @@ export function exportEntity(
   try {
     return { json: toRevealedJson({ ...describeState(replica, decodeState(state)), timers }), tables };
   } catch {
-    // JSON cannot express a cycle, or the chunks of a streaming `snapshot()`.
+    // JSON cannot express a cycle.
     return { json: toRevealedJson({ encodedFields: state, timers }), tables };
   }
 }

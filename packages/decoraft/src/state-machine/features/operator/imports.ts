@@ -51,13 +51,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { copyGraph } from '../../state/object-graph.js';
-import {
-  authorizeOperator,
-  findActivatedId,
-  findWriteObstacle,
-  rebuildDerivedFields,
-  runIntervention,
-} from './intervention.js';
+import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
 
 const TABLE: CallTable = {
   name: IMPORT_NAME,
@@ -168,7 +162,6 @@ export class Imports implements Feature {
         data.kind === 'rows'
           ? this.#storeRows(self, data, { exists, overwrites })
           : [this.#storeFields(self, data, { exists, overwrites })];
-      rebuildDerivedFields(self);
       return codec.encode(statuses);
     };
     const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };

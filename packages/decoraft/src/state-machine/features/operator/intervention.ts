@@ -1,5 +1,5 @@
 /** The steps that edits and imports share. Both write to an instance without a command of its class. */
-import { ADMIN_ROLE, type CheckAccess, forbidContext, type Principal } from '../../../base/index.js';
+import { ADMIN_ROLE, type CheckAccess, type Principal } from '../../../base/index.js';
 import {
   type Call,
   isWorkflow,
@@ -8,15 +8,11 @@ import {
   type Outcome,
   type SessionId,
 } from '../../../protocol/index.js';
-import { findRealm, runPure } from '../../realm/realm.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
-import { toRejection } from '../../replica/registry/operation.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { resetDerived } from '../../state/machine-state.js';
-import { ABORTED } from '../../state/undo-log.js';
 
 interface Operator {
   readonly session: SessionId | undefined;
@@ -43,15 +39,10 @@ export function findActivatedId({ machines }: ReplicaCore, name: string): Machin
 }
 
 /** Returns the reason why an operator cannot write the fields of a machine. */
-export function findWriteObstacle({
-  instance,
-  isTransactional,
-  name,
-  table,
-}: RegisteredMachine): string | undefined {
+export function findWriteObstacle({ isTransactional, name, table }: RegisteredMachine): string | undefined {
   if (name.startsWith('decoraft.') || !isTransactional || isWorkflow(table))
     return 'Decoraft manages its state';
-  return instance.snapshot || !table.state ? 'its class stores no typed fields' : undefined;
+  return table.state ? undefined : 'its class stores no typed fields';
 }
 
 /** Runs `write` as the next command of the entry. It returns the encoded result. */
@@ -71,17 +62,4 @@ export function runIntervention(
   }
   options.onCommand?.(call, { ...position, session }, outcome);
   return outcome;
-}
-
-/**
- * Fills the derived fields as after a restart, but within the transaction: the hook may refuse the new value.
- */
-export function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
-  const where = `${name}.restored`;
-  resetDerived(instance, derived);
-  try {
-    runPure(findRealm(instance), () => forbidContext(where, () => instance.restored?.()));
-  } catch (thrown) {
-    throw thrown === ABORTED ? thrown : toRejection(thrown, where);
-  }
 }

@@ -25,13 +25,7 @@ import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
-import {
-  authorizeOperator,
-  findActivatedId,
-  findWriteObstacle,
-  rebuildDerivedFields,
-  runIntervention,
-} from './intervention.js';
+import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
 import { ValueSlot } from './value-slot.js';
 import type { Address } from '../../replica/common/delivery.js';
 
@@ -150,7 +144,6 @@ export class OperatorCalls implements Feature {
         const slot = openSlot(self);
         if (slot.json !== seen) throw createConflictError(where, slot.json);
         slot.write(value);
-        rebuildDerivedFields(self);
         return codec.encode(undefined);
       };
       const method: CommandMethod = {

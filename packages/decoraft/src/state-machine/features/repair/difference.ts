@@ -10,7 +10,6 @@ import { listFields } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
-import { decodeWhole } from '../../state/machine-decoder.js';
 import { encodeRecord, type EntityHeader } from '../entities/record.js';
 import {
   type EntityReplica,
@@ -21,9 +20,6 @@ import {
   type Rows,
 } from './image.js';
 
-/** Half of the default `maxMessageBytes`. */
-/** Stands for all fields of a class with its own `snapshot()`. */
-const SNAPSHOT = 'snapshot()';
 const NO_ROWS: Rows = new Map();
 
 type Fields = Record<string, unknown>;
@@ -47,7 +43,7 @@ export function findChangedFields(before: Image, after: Image, candidate: Regist
   const old = readFields(before, candidate);
   const now = readFields(after, candidate);
   const changed: ChangedFields = { before: {}, after: {} };
-  for (const name of candidate.table.fields ? listFields(candidate.table) : [SNAPSHOT]) {
+  for (const name of listFields(candidate.table)) {
     if (areEqualBytes(encodeState(old[name], name), encodeState(now[name], name))) continue;
     if (Object.hasOwn(old, name)) changed.before[name] = old[name];
     if (Object.hasOwn(now, name)) changed.after[name] = now[name];
@@ -62,11 +58,9 @@ export function findChangedFields(before: Image, after: Image, candidate: Regist
 }
 
 /** A field that is newer than the image has its initial value. */
-function readFields(image: Image, { initial, name, table }: RegisteredMachine): Fields {
+function readFields(image: Image, { initial }: RegisteredMachine): Fields {
   if (image.kind !== 'present') return {};
-  const decoded = decodeWhole(image.state, name);
-  const state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
-  return table.fields ? { ...(decodeState(initial) as Fields), ...(state as Fields) } : { [SNAPSHOT]: state };
+  return { ...(decodeState(initial) as Fields), ...(decodeState(image.state) as Fields) };
 }
 
 function getRows(image: Image, table: string): Rows {
@@ -132,7 +126,7 @@ function findObstacle({ actual, after, before, candidate, changed }: RemedyOptio
   const active = actual.machines.activations.of(candidate.id)!;
   if (active.activated.version !== candidate.version)
     return 'the candidate has a migration that the cluster has not run; deploy it first';
-  if (!active.fields || !active.state) return undefined;
+  if (!active.state) return undefined;
   const declared = listFields(active);
   // Without an earlier state, a field that still has its initial value counts as changed too.
   const initial: Image = {
@@ -150,7 +144,6 @@ function findObstacle({ actual, after, before, candidate, changed }: RemedyOptio
 function createRecord({ actual, before, candidate, header }: RemedyOptions, after: PresentImage): Uint8Array {
   const active = actual.machines.activations.of(candidate.id)!;
   const { name, table, version } = candidate;
-  if (!active.fields) return encodeRecord({ header: { ...header, version }, state: after.state });
   const old = before.kind === 'present' ? (decodeState(before.state) as Fields) : {};
   const now = decodeState(after.state) as Fields;
   const own = listFields(table);
@@ -159,7 +152,9 @@ function createRecord({ actual, before, candidate, header }: RemedyOptions, afte
     const source = own.includes(field) ? now : old;
     if (Object.hasOwn(source, field)) fields[field] = source[field];
   }
-  const deletedFields = active.fields.filter((field) => own.includes(field) && !Object.hasOwn(now, field));
+  const deletedFields = (active.fields ?? []).filter(
+    (field) => own.includes(field) && !Object.hasOwn(now, field),
+  );
   return encodeRecord({ header: { ...header, version, deletedFields }, state: encodeState(fields, name) });
 }
 

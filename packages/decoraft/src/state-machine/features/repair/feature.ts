@@ -198,7 +198,7 @@ export class Repairs implements Feature {
       const isValid = table.operations.get(operation)?.kind === 'cmd' && dueMs >= 0 && dueMs < Infinity;
       if (!isValid) refuse(`cannot run timer ${id}`);
     }
-    if (!table.fields || !table.state) return;
+    if (!table.state) return;
     const fields = Object.entries(decodeState(state) as object);
     const declared = listStoredFields(table);
     for (const name of [...fields.map(([field]) => field), ...rows.map((row) => row.table)])

@@ -50,7 +50,7 @@ export type Image =
   | { readonly kind: 'absent' }
   | { readonly kind: 'failed'; readonly reason: string };
 
-/** Runs hooks and migrations, and changes nothing. Holds all rows of the key in memory. */
+/** Runs migrations, and changes nothing. Holds all rows of the key in memory. */
 export function readImage({ machines, tables }: EntityReplica, { key, machine }: Address): Image {
   const instances = machines.getInstances(machine);
   if (instances.keys?.exists(key) === false) return { kind: 'absent' };

@@ -28,7 +28,7 @@ import type { Address, NewMessage } from '../../replica/common/delivery.js';
 import { Draft } from '../../replica/tables/draft.js';
 import { rewriteRows } from '../../replica/tables/rewrite.js';
 import { TableRows } from '../../replica/tables/table-rows.js';
-import { callRestoredHook, encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import { encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityTimer } from '../entities/record.js';
 import {
@@ -253,7 +253,6 @@ export class Shadow {
     try {
       calls.runLocal({ machine: target, method: `the migration of ${target.name}`, isLarge: true }, () => {
         restoreMachineState(target, migrateState(stored, steps, target));
-        callRestoredHook(target);
         tables.open(target)?.commit();
       });
     } catch (thrown) {

@@ -4,7 +4,7 @@
  * The size of rows is always known. The fields may be as large as the heap, so they take two steps:
  *
  * 1. Each command is charged an estimate at once. The undo log shows what it has added or freed: see
- *    `growth.ts`. If replicas could disagree about that, the estimate is the size of its arguments.
+ *    `growth.ts`. In a machine without rollback, the estimate is the size of its arguments.
  * 2. After many commands, or some time, the whole state is weighed, and the recent writers share the error.
  *
  * A machine that no user has written has no meter, and pays nothing for this.
@@ -12,7 +12,6 @@
 import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
 import type { RunningCommand } from '../../replica/execution/running-command.js';
-import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { claimsRoom } from '../../replica/machines/without-rollback.js';
@@ -21,8 +20,8 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
 import { type Holding, ShortageError } from '../../replica/common/shortage.js';
 import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
-import { encodeMachineState, getFields } from '../../state/machine-state.js';
-import { type Weight, weighInSteps, weighState } from '../../state/memory.js';
+import { getFields } from '../../state/machine-state.js';
+import { weighInSteps, weighState } from '../../state/memory.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { NO_USER } from '../entities/meter.js';
 import { GrowthObserver, observeWithoutLog } from './growth.js';
@@ -80,14 +79,8 @@ function relieve(shares: Ledger, bytes: number, order: Ledger): number {
   return left;
 }
 
-/** Whether the undo log sees only changes of the state. Other fields may differ between replicas. */
-function isObservable({ derived, instance, isTransactional }: RegisteredMachine): boolean {
-  return isTransactional && derived.names.size === 0 && !instance.snapshot;
-}
-
-/** Runs `snapshot()` if the machine has it, so it must be part of a call. */
 export function weighAtOnce(machine: RegisteredMachine): number {
-  return machine.instance.snapshot ? encodeMachineState(machine).length : weighState(getFields(machine));
+  return weighState(getFields(machine));
 }
 
 interface ChargeOptions {
@@ -114,7 +107,7 @@ class Charge implements CommandMeter {
     const rules = position.semantics.machineMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
-    if (isObservable(machine)) {
+    if (machine.isTransactional) {
       const quota = position.principal?.quotas?.storedBytes;
       if (quota === undefined) return;
       // An object that is removed in one place may remain in another. If that has misled the observer for
@@ -127,12 +120,10 @@ class Charge implements CommandMeter {
       return;
     }
     const addsData = claimsRoom(machine.instance, method.name) || machine.addsData.get(method.name);
-    if (!(addsData ?? machine.isTransactional)) return;
+    if (!addsData) return;
     this.#addedBytes = rules.commandBytes + args.length;
     const shortage = quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes);
-    if (shortage && addsData) throw new ShortageError(shortage);
-    // The command may be the one that frees space.
-    this.needsCheckpoint = shortage !== undefined;
+    if (shortage) throw new ShortageError(shortage);
   }
 
   beforeCheckpoint(): void {
@@ -222,17 +213,18 @@ export class MachineMeters implements Feature {
   }
 
   *runDue(): PausableWork {
-    const { calls, machines, messages, time } = this.#core;
+    const { machines, messages, time } = this.#core;
     for (const [id, meter] of this.#meters) {
       if (meter.getDueMs(this.#rules) > time) continue;
       const machine = machines.getInstances(id).read(undefined);
       const version = machines.activations.of(id)?.activated.version ?? machine.version;
-      const { bytes, values } = yield* machine.instance.snapshot
-        ? calls.step(() => this.#weighSnapshot(machine, meter))
-        : weighInSteps(getFields(machine));
+      const { bytes, values } = yield* weighInSteps(getFields(machine));
       // Users pay neither for the data from before their first command nor for a migration.
       const errorBytes = bytes - meter.bytes;
-      meter.correct(version === meter.version ? errorBytes : Math.min(0, errorBytes), isObservable(machine));
+      meter.correct(
+        version === meter.version ? errorBytes : Math.min(0, errorBytes),
+        machine.isTransactional,
+      );
       Object.assign(meter, { version, bytes, values, timeMs: time, commands: 0, writes: new Ledger() });
       if (2 * meter.fields.total < meter.urgentBytes) meter.urgentBytes = 0;
       messages.noteChange();
@@ -247,18 +239,6 @@ export class MachineMeters implements Feature {
 
   machineRemoved(machine: MachineId): void {
     this.#meters.delete(machine);
-  }
-
-  #weighSnapshot(machine: RegisteredMachine, meter: MachineMeter): Weight {
-    const call = { machine, method: `${machine.name}.snapshot` };
-    try {
-      const bytes = this.#core.calls.runLogged(call, () => weighAtOnce(machine));
-      return { bytes, values: Math.ceil(bytes / this.#rules.encodedBytesPerValue) };
-    } catch (thrown) {
-      if (thrown === SUSPENDED) throw thrown;
-      // The hook has reported its error, or a verdict has. The estimates stay.
-      return { bytes: meter.bytes, values: this.#rules.valuesAfterFailure };
-    }
   }
 
   #sum(holding: Holding, read: (shares: Ledger) => number): number {

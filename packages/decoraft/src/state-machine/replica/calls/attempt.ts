@@ -27,11 +27,8 @@ import type { Participant, Visit } from '../registry/instances.js';
 import {
   type ChangeObservers,
   CheckpointedFields,
-  digestChanges,
-  hasLocalFields,
   LoggedFields,
   type ProtectedFields,
-  UNPROTECTED,
 } from './protect-fields.js';
 
 /** One instance within an attempt. */
@@ -172,8 +169,7 @@ export class Attempt {
       trace: undefined,
       outermost,
     };
-    // An undo log that only some replicas abort would make those run the first instance without its log too.
-    const Fields = hasLogs && !hasLocalFields(machine) ? LoggedFields : CheckpointedFields;
+    const Fields = hasLogs ? LoggedFields : CheckpointedFields;
     const change = {
       participant,
       command: new RunningCommand(parts),
@@ -191,17 +187,13 @@ export class Attempt {
    *
    * An undo log cannot revert its commit. So the instances that may fail after that commit come first: they can be
    * rebuilt from their encoded states.
-   *
-   * @param verifyFirst Checks the final fields of the first instance. If it throws, it must have restored them.
    */
-  settle(digest: Digest, verifyFirst: () => void): void {
-    const { changes, first } = this;
+  settle(digest: Digest): void {
+    const { changes } = this;
     for (const change of changes) this.#inRealm(change, () => change.fields.prepare(change.command));
     this.hasFailedLate = true;
     for (const change of changes) if (change.participant.isRebuildable) this.#settle(change, digest);
     for (const { participant } of changes) participant.checkConstraints?.(changes);
-    if (!first.isSettled) this.#settle(first, digest);
-    verifyFirst();
     for (const change of changes) if (!change.isSettled) this.#settle(change, digest);
     this.hasFailedLate = false;
   }
@@ -211,8 +203,7 @@ export class Attempt {
     rethrowFault();
     fields.commit();
     change.isSettled = true;
-    if (fields !== UNPROTECTED)
-      digestChanges(digest, command.machine, fields.log, hasLocalFields(this.first.command.machine));
+    fields.addChangesTo(digest);
     this.#inRealm(change, () => participant.prepare?.(command));
   }
 

@@ -1,21 +1,13 @@
 /**
  * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint
- * from just before that command.
- *
- * Replicas may choose differently, because derived fields differ. So both methods give the same state, and
- * in a machine with such fields, only the checkpoint refuses values.
+ * from just before that command. Both methods give the same state.
  */
-import { rethrowFault, withoutLimits } from '../../../base/index.js';
+import { rethrowFault } from '../../../base/index.js';
 import type { Digest } from '../../state/digest.js';
-import {
-  adoptState,
-  encodeMachineState,
-  rebuildDerived,
-  resetMachineState,
-} from '../../state/machine-state.js';
+import { adoptState } from '../../state/machine-state.js';
 import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
-import { digestFields, digestSample } from '../../state/value-digest.js';
+import { digestFields } from '../../state/value-digest.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { CopyOnWrite } from '../execution/machine-views.js';
 import type { CommandMeter } from '../registry/seams.js';
@@ -44,12 +36,20 @@ export interface ProtectedFields {
   prepare(command: RunningCommand): void;
   /** Makes the changes final. Cannot fail. */
   commit(): void;
+  /** Adds the stored values to a digest. */
+  addChangesTo(digest: Digest): void;
   /** May take the place of any step, but must not follow {@link commit}. */
   rollBack(): void;
 }
 
 /** For Decoraft's own machines without rollback, and for copies. */
-export const UNPROTECTED: ProtectedFields = { open() {}, prepare() {}, commit() {}, rollBack() {} };
+export const UNPROTECTED: ProtectedFields = {
+  open() {},
+  prepare() {},
+  commit() {},
+  addChangesTo() {},
+  rollBack() {},
+};
 
 export class LoggedFields implements ProtectedFields {
   readonly log: UndoLog;
@@ -79,6 +79,10 @@ export class LoggedFields implements ProtectedFields {
     this.log.commit();
   }
 
+  addChangesTo(digest: Digest): void {
+    this.log.addWritesTo(digest);
+  }
+
   rollBack(): void {
     this.log.rollBack();
   }
@@ -89,7 +93,6 @@ export class CheckpointedFields implements ProtectedFields {
   readonly #machine: RegisteredMachine;
   readonly #meter: ChangeObservers['meter'];
   readonly #checkpoint: Checkpoint;
-  readonly #restoreHidden: (() => void) | undefined;
 
   constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers) {
     if (writes) writes.isComplete = false;
@@ -99,7 +102,6 @@ export class CheckpointedFields implements ProtectedFields {
     this.#machine = machine;
     this.#meter = meter;
     this.#checkpoint = new Checkpoint(machine.instance);
-    this.#restoreHidden = this.#checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
     rethrowFault();
   }
 
@@ -112,51 +114,13 @@ export class CheckpointedFields implements ProtectedFields {
 
   commit(): void {}
 
+  addChangesTo(digest: Digest): void {
+    digestFields(digest, this.#machine);
+  }
+
   rollBack(): void {
     this.#checkpoint.restore();
-    try {
-      if (this.#restoreHidden) withoutLimits(this.#restoreHidden);
-    } catch {
-      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
-      this.#checkpoint.restore();
-    }
   }
-}
-
-/** Whether a class has fields that are not state. They differ between replicas, and may abort the undo log of only one. */
-export function hasLocalFields({ derived, instance }: RegisteredMachine): boolean {
-  return derived.names.size > 0 || instance.snapshot !== undefined;
-}
-
-/**
- * Adds the stored values of a command to a digest.
- *
- * @param log `undefined` after a run with a checkpoint.
- * @param mayDiffer Whether another replica may have chosen the other method, or its undo log may have seen other writes.
- */
-export function digestChanges(
-  digest: Digest,
-  machine: RegisteredMachine,
-  log: UndoLog | undefined,
-  mayDiffer: boolean,
-): void {
-  const { instance, key } = machine;
-  // An entity with hooks is encoded after each command, and its store adds those bytes.
-  if (instance.snapshot || (key !== undefined && instance.restored)) return;
-  if (mayDiffer) digestSample(digest, machine);
-  else if (log) log.addWritesTo(digest);
-  else digestFields(digest, machine);
-}
-
-/**
- * Returns a function that restores what only the machine's own hooks can reach. Only that function throws.
- */
-function saveHiddenState(machine: RegisteredMachine): () => void {
-  if (machine.instance.snapshot) {
-    const getState = memoizeOutcome(() => encodeMachineState(machine));
-    return () => resetMachineState(machine, getState());
-  }
-  return () => rebuildDerived(machine);
 }
 
 /** Passes the changes of a command to both observers. */

@@ -1,4 +1,4 @@
-import { callGuard, type CheckAccess, type Principal, withoutLimits } from '../../../base/index.js';
+import type { CheckAccess, Principal } from '../../../base/index.js';
 import {
   type Call,
   type IndexRange,
@@ -13,13 +13,11 @@ import {
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { QueryCaller } from '../../api/query-context.js';
-import { rebuildDerived } from '../../state/machine-state.js';
 import { detachError, toErrorOutcome } from '../common/entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features, RuleRunner } from '../registry/seams.js';
-import type { MachineViews } from '../execution/machine-views.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
 import type { CallChecker } from './call-checker.js';
@@ -27,7 +25,6 @@ import type { LiveResults, WatchedResult } from '../execution/live-queries.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import type { UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../state/bugs.js';
-import { isFromScript } from '../../state/evaluations.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { createQuerySources } from '../../realm/sources.js';
 
@@ -41,7 +38,6 @@ export interface QueryRunnerOptions {
   readonly indexes: EntityIndexes;
   readonly tables: TableStores;
   readonly rows: GroupRows;
-  readonly views: MachineViews;
   readonly nesting: NestingGroup;
 }
 
@@ -236,27 +232,12 @@ export class QueryRunner {
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
     } catch (thrown) {
       reportBug(machine, operation.name, thrown);
-      if (callGuard.fault && machine.derived.names.size > 0) this.#discardCaches(machine);
       throw thrown;
     } finally {
       nested.close();
       // The query may have caught the error.
       this.#options.rows.assertReadable();
     }
-  }
-
-  /** A stopped query may have filled half of a cache in a derived field, which the next command would read. */
-  #discardCaches(machine: RegisteredMachine): void {
-    // The reload of a release builds these fields again anyway.
-    if (isFromScript(machine.instance.constructor)) return;
-    const { live, views } = this.#options;
-    withoutLimits(() => {
-      // `restore()` replaces objects that an open snapshot may still read.
-      if (machine.instance.restore) views.settle(machine.id);
-      rebuildDerived(machine);
-    });
-    // Live queries of a single machine watch the replaced objects. For an entity, they only watch its key.
-    if (machine.key === undefined) live.find(machine.id)?.invalidateAll();
   }
 }
 

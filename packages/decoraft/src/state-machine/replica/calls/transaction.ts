@@ -31,7 +31,7 @@
  *
  * `pay('bob', 130)` throws in its last line. Only the field needs work then, because the user's code assigns it
  * directly. `protect-fields.ts` has recorded the old value, and puts it back. A few checks need the final fields, for
- * example to encode them. If one of those fails, the instance is rebuilt from its encoded state instead.
+ * example to weigh them. If one of those fails, the instance is rebuilt from its encoded state instead.
  *
  * Suppose that `pay` calls `ref(Account, 'accounts', to).deposit(cents)` instead of sending a message. Bob's entity then
  * *joins* the transaction, and gets a column of its own in that table: see `attempt.ts`. No entity commits before all
@@ -57,7 +57,6 @@ import type { TableOpener } from '../execution/open-tables.js';
 import type { CommandGroup, Invocation, RunningCommand, Trace } from '../execution/running-command.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Participant } from '../registry/instances.js';
-import type { OwnSnapshots } from '../registry/own-snapshots.js';
 import type { CommandMeter, Features, VerifiedTransaction } from '../registry/seams.js';
 import { Attempt, type AttemptOptions } from './attempt.js';
 import { NestedCalls, type NestingGroup } from './nested-calls.js';
@@ -73,7 +72,6 @@ export interface TransactionGroup extends CommandGroup {
   readonly calls: NestingGroup['calls'];
   readonly features: Features;
   readonly nesting: NestingGroup;
-  readonly ownSnapshots: OwnSnapshots;
   readonly tables: TableOpener;
   readonly views: MachineViews;
   readonly listeners: NestedChangeListener;
@@ -268,13 +266,13 @@ export class Transaction implements VerifiedTransaction {
   }
 
   #tryOnce(fields: ProtectedFields, trace: Trace | undefined): void {
-    const { calls, listeners, ownSnapshots } = this.#group;
+    const { calls, listeners } = this.#group;
     const onJoined = listeners.beforeNestedChange;
     const attempt = this.#createAttempt({ fields, hasLogs: fields.log !== undefined, trace, onJoined });
     this.#attempt = attempt;
     attempt.protect(() => {
       attempt.run(this.#nested!, this.#checkOutput);
-      attempt.settle(calls.digest.running, () => ownSnapshots.verify(this.machine));
+      attempt.settle(calls.digest.running);
     });
   }
 

@@ -5,7 +5,7 @@
  * messages, timers, rows, index entries and stored values. The leader logs its digest, and every later run of those
  * calls must reach the same: see `host/verification/`.
  *
- * It leaves out what may differ between correct replicas: the texts and data of errors, derived fields, and all that a
+ * It leaves out what may differ between correct replicas: the texts and data of errors, and all that a
  * call has done before it failed.
  */
 import { ByteReader, ByteWriter, DecoraftError, getDetail } from '../../../base/index.js';

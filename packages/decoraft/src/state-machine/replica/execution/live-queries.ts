@@ -156,8 +156,7 @@ export class ReadSet implements AccessObserver {
     const { instance, tables } = machine;
     const readAll = (): void => this.read(key, ALL_KEYS);
     this.read(key, EXISTENCE);
-    // Hooks may compute any field from any other.
-    if (instance.restored || instance.snapshot || !acceptsProxy(instance)) {
+    if (!acceptsProxy(instance)) {
       readAll();
       return machine;
     }

@@ -1,12 +1,9 @@
-import { DecoraftError } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { openMachineState } from '../../state/machine-state.js';
 import type { AccessObserver } from '../../state/object-graph.js';
-import type { MachineStateSource } from '../../state/state-source.js';
-import type { UserCalls } from './user-calls.js';
+import type { StateSource } from '../../state/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { findShallowCollections } from '../machines/without-rollback.js';
-import { hasLibraries, isDiscarded } from '../../state/evaluations.js';
 
 /** Encoding a larger machine takes seconds. */
 const LARGE_BYTES = 32_000_000;
@@ -14,7 +11,7 @@ const LARGE_BYTES = 32_000_000;
 /** The state of one machine in a view. */
 export interface MachineView {
   readonly machine: MachineId;
-  readonly source: MachineStateSource;
+  readonly source: StateSource;
   readonly onEncoded?: (bytes: number) => void;
   readonly close: () => void;
 }
@@ -37,10 +34,8 @@ export class MachineViews {
   /** The size at which each large machine is reported again. */
   readonly #largeBytes = new Map<MachineId, number>();
   readonly #onLarge: (name: string, bytes: number) => void;
-  readonly #calls: UserCalls;
 
-  constructor(calls: UserCalls, onLarge: (name: string, bytes: number) => void) {
-    this.#calls = calls;
+  constructor(onLarge: (name: string, bytes: number) => void) {
     this.#onLarge = onLarge;
   }
 
@@ -48,19 +43,7 @@ export class MachineViews {
   open(machine: RegisteredMachine): MachineView {
     const isObserved = machine.isTransactional;
     const findShallow = isObserved ? undefined : findShallowCollections(machine.instance);
-    const call = { machine, method: `${machine.name}.snapshot`, isLarge: true };
-    let streamingClass: Function | undefined;
-    const source = openMachineState(machine, findShallow, (hook) => {
-      // A generator cannot move to fresh code, and its libraries may now calculate wrong values.
-      if (streamingClass && isDiscarded(streamingClass) && hasLibraries(streamingClass))
-        throw new DecoraftError(
-          'Cancelled',
-          `a call of ${machine.name} was stopped during its snapshot; retry`,
-        );
-      const result = this.#calls.runLocal(call, hook);
-      if (!isDiscarded(machine.instance.constructor)) streamingClass ??= machine.instance.constructor;
-      return result;
-    });
+    const source = openMachineState(machine, findShallow);
     const view: OpenView = {
       machine: machine.id,
       source,
@@ -75,7 +58,7 @@ export class MachineViews {
         this.#views.delete(view);
       },
     };
-    if (source.settle) this.#views.add(view);
+    this.#views.add(view);
     return view;
   }
 
@@ -94,7 +77,7 @@ export class MachineViews {
       return undefined;
     }
     const preserve = (value: object): void => {
-      for (const { source } of views) source.preserve?.(value);
+      for (const { source } of views) source.preserve(value);
     };
     return { read() {}, write: preserve, expose: preserve, settle: () => this.settle(machine) };
   }
@@ -103,7 +86,7 @@ export class MachineViews {
   settle(machine: MachineId): void {
     for (const view of this.#views) {
       if (view.machine !== machine) continue;
-      view.source.settle?.();
+      view.source.settle();
       this.#views.delete(view);
     }
   }
@@ -112,7 +95,7 @@ export class MachineViews {
   settleSome(): boolean {
     for (const view of this.#views) {
       if (view.isObserved) continue;
-      if (view.source.settleSome?.() === false) return false;
+      if (!view.source.settleSome()) return false;
       this.#views.delete(view);
     }
     return true;

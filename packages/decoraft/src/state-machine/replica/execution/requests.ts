@@ -187,7 +187,7 @@ export class Requests implements TimerScheduler, Requester {
     for (const { args, machine, operation } of this.#messages)
       digest.addWord(machine).addWord(operation).addBytes(args);
     if (!this.#cancelled) return;
-    // The order has no effect, and may follow a derived field.
+    // The order has no effect.
     for (const id of [...this.#cancelled].toSorted((one, other) => one - other)) digest.addNumber(id);
   }
 

@@ -30,9 +30,7 @@ export function runIndexMethod(
   const read = () => forbidContext(where, () => encodeEntries(method.call(entity.instance), core));
   const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
   try {
-    // An entity with hooks is a copy, and may fill its derived fields.
-    const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
-    const entries = runPure(findRealm(entity.instance), () => (isCopy ? read() : log.inspect(read)));
+    const entries = runPure(findRealm(entity.instance), () => log.inspect(read));
     if (isLocal && entries !== LEFT_OUT) assertInPartition(entries, getPartition(entity.key!, true));
     return entries;
   } catch (cause) {

@@ -4,6 +4,7 @@ import {
   bytesToKey,
   DecoraftError,
   findCallerFile,
+  getMemoryClass,
   keyToBytes,
 } from '../../../base/index.js';
 import {
@@ -18,9 +19,9 @@ import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
-import { isData } from '../../state/machine-state.js';
 import { getCurrentClass, getFirstPrototype } from '../../state/evaluations.js';
 import { findRealm, runPure } from '../../realm/realm.js';
+import { findReachable } from '../../state/object-graph.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;
 
@@ -174,6 +175,24 @@ function encodeArgument(value: unknown, where: string): string | null {
     if (isPlainObject(part) || Array.isArray(part)) for (const inner of Object.values(part)) parts.add(inner);
   }
   return null;
+}
+
+/** Whether a value is decoded as it was. */
+function isData(value: unknown): boolean {
+  try {
+    encodeState(value, 'argument');
+    return ![...findReachable([value])].some(isAlteredByCopy);
+  } catch {
+    return false;
+  }
+}
+
+/** Whether an object has a subclass or a getter. */
+function isAlteredByCopy(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) return prototype !== Array.prototype;
+  if (ArrayBuffer.isView(value)) return prototype !== getMemoryClass(value)?.prototype;
+  return Object.keys(value).some((key) => !('value' in Object.getOwnPropertyDescriptor(value, key)!));
 }
 
 function createImportError(name: string, problem: string): DecoraftError {

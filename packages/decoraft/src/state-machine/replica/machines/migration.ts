@@ -7,8 +7,7 @@ import { carryFields, checkFields, findFieldChanges, isPlainObject } from '../..
 import { setKey } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { copyState } from '../../state/intake.js';
-import { type DecodedState, decodeWhole } from '../../state/machine-decoder.js';
-import { assertNotPromise, encodeMachineState, getFields } from '../../state/machine-state.js';
+import { decodeStored, encodeMachineState, type Fields, getFields } from '../../state/machine-state.js';
 import { constructLike } from './definition.js';
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
@@ -16,16 +15,12 @@ import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRow
 import { reportBug } from '../../state/bugs.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
-type Fields = Record<string, unknown>;
-
 /** The encoded state of a machine or entity. */
 export interface StoredFields {
   readonly state: Uint8Array;
   /** Fields that a command has deleted. Other missing fields are newer than the state. */
   readonly deletedFields: readonly string[];
 }
-
-export type EncodeState = (before: RegisteredMachine, target: RegisteredMachine) => Uint8Array;
 
 export function createStep(step: Omit<MigrationStep, 'retyped'>): MigrationStep {
   const older = step.before.table.state;
@@ -50,50 +45,44 @@ export function migrateState(
   stored: StoredFields,
   steps: readonly MigrationStep[],
   target: RegisteredMachine,
-): DecodedState {
-  const decoded = decodeWhole(stored.state, `machine ${target.name}`);
-  let state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
+): Fields {
+  let state = decodeStored(stored.state, `machine ${target.name}`) as Fields;
   let rows: NewRows = {};
   for (const step of steps) {
     addInitialFields(state, step.before, stored.deletedFields);
     state = runStep(state, step, target.key);
     convertRows((rows = carryFields(rows, step)), step);
-    Object.assign(rows, takeRows(state as Fields, step));
+    Object.assign(rows, takeRows(state, step));
   }
   setInitialRows(target, rows);
   addInitialFields(state, target, stored.deletedFields);
-  return { kind: 'state', state };
+  return state;
 }
 
-/**
- * Returns the state of a single machine for another class. Throws like {@link migrateState}.
- *
- * @param encode Only called if the state cannot move as it is.
- */
+/** Returns the state of a single machine for another class. Throws like {@link migrateState}. */
 export function takeState(
   before: RegisteredMachine,
   steps: readonly MigrationStep[],
   target: RegisteredMachine,
-  encode: EncodeState = encodeMachineState,
-): DecodedState {
+): Fields {
   const deletedFields = listDeletedFields(before);
-  if (steps.length > 0 || before.instance.snapshot)
-    return migrateState({ state: encode(before, target), deletedFields }, steps, target);
+  if (steps.length > 0)
+    return migrateState({ state: encodeMachineState(before), deletedFields }, steps, target);
   // No code changes these values, so they need no copy, whatever their size.
   const state = getFields(before);
   addInitialFields(state, target, deletedFields);
-  return { kind: 'state', state };
+  return state;
 }
 
 function addInitialFields(
-  state: unknown,
+  state: Fields,
   { initial, table }: RegisteredMachine,
   deleted: readonly string[],
 ): void {
   let values: Fields | undefined;
   for (const field of table.fields ?? [])
-    if (!Object.hasOwn(state as Fields, field) && !deleted.includes(field))
-      (state as Fields)[field] = (values ??= decodeState(initial) as Fields)[field];
+    if (!Object.hasOwn(state, field) && !deleted.includes(field))
+      state[field] = (values ??= decodeState(initial) as Fields)[field];
 }
 
 /** Removes the values of tables from the result of a step. */
@@ -116,9 +105,9 @@ function takeRows(state: Fields, step: MigrationStep): NewRows {
 const describeStep = ({ after, before }: MigrationStep): string =>
   `${after.name}.migrate() from version ${before.version}`;
 
-function runStep(old: unknown, step: MigrationStep, key: string | undefined): unknown {
-  const { after, before, converter } = step;
-  if (!converter?.instance.migrate) return before.table.fields ? carryFields(old as Fields, step) : old;
+function runStep(old: Fields, step: MigrationStep, key: string | undefined): Fields {
+  const { before, converter } = step;
+  if (!converter?.instance.migrate) return carryFields(old, step);
   const where = describeStep(step);
   for (const name of before.tables)
     Object.defineProperty(old, name, {
@@ -127,10 +116,7 @@ function runStep(old: unknown, step: MigrationStep, key: string | undefined): un
       },
     });
   const result = callMigrate(converter, old, key, where);
-  const merged = after.table.fields
-    ? mergeResult(before.table.fields ? (old as Fields) : {}, result, step, where)
-    : result;
-  return copyState(merged, where);
+  return copyState(mergeResult(old, result, step, where), where) as Fields;
 }
 
 function callMigrate(
@@ -149,7 +135,11 @@ function callMigrate(
     reportBug({ name, key, onBug }, 'migrate', cause);
     throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });
   }
-  assertNotPromise(name, 'migrate', result);
+  if (result instanceof Promise) {
+    // Prevent an unhandled rejection.
+    result.catch(() => undefined);
+    throw new DecoraftError('Internal', `${name}.migrate() returned a promise, but must be synchronous`);
+  }
   if (result === undefined)
     throw new DecoraftError('InvalidArgument', `${where} returned nothing; return the new state`);
   return result;

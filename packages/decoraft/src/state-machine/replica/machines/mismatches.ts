@@ -41,11 +41,9 @@ export function findLostData(
   { table: own }: RegisteredMachine,
 ): string | undefined {
   const isConverted = steps.some(({ converter }) => converter);
-  if (!table.fields !== !own.fields && table.code && !isConverted)
-    return `${table.fields ? 'without' : 'with'} its own snapshot(), unlike ${own.machine} in this build`;
   const carry = (fields: Readonly<Record<string, string>>) => steps.reduce(carryFields<string>, fields);
   const names = Object.keys(carry(Object.fromEntries(listFields(table).map((field) => [field, '']))));
-  const gone = own.fields && names.find((field) => !listFields(own).includes(field));
+  const gone = names.find((field) => !listFields(own).includes(field));
   if (gone !== undefined) return `with the field ${gone}, which ${own.machine} does not have in this build`;
   if (isConverted || !table.state || !own.state) return undefined;
   const changes = findFieldChanges({ ...table.state, fields: carry(table.state.fields) }, own.state);

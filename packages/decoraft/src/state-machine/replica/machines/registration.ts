@@ -20,19 +20,16 @@ import { isEvent } from '../../api/event.js';
 import type { StateMachine } from '../../api/machine.js';
 import {
   adoptState,
-  type DerivedFields,
   encodeMachineState,
   getStateFields,
-  NO_DERIVED_FIELDS,
   PendingFields,
-  readDerived,
   type NamedMachine,
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
 import { hideTables, listTables } from '../../state/table-fields.js';
 import type { TimerStore } from '../timers/timers.js';
 import { getArguments, getOperations } from './definition.js';
-import { runsWithoutRollback } from './without-rollback.js';
+import { hasPrivateIndexes, runsWithoutRollback } from './without-rollback.js';
 
 export function indexOperations(table: OperationTable): ReadonlyMap<number, Operation> {
   return new Map(table.operations.map((operation) => [operation.id, operation]));
@@ -63,8 +60,6 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowt
   readonly table: OperationTable;
   readonly operations: ReadonlyMap<number, Operation>;
   readonly types: Readonly<Record<string, Schema>>;
-  /** Fields that are computed from the state and not part of it. */
-  readonly derived: DerivedFields;
   readonly pending: PendingFields;
   /** The sorted names of the fields that `table()` declares. `table.fields` lacks them. */
   readonly tables: readonly string[];
@@ -99,7 +94,6 @@ export function copyMachine<Changes extends object>(
     table: machine.table,
     operations: machine.operations,
     types: machine.types,
-    derived: machine.derived,
     pending: machine.pending,
     tables: machine.tables,
     initial: machine.initial,
@@ -134,21 +128,15 @@ export function validateMachine(
   assertTableUpToDate(className, tags, generated.operations);
   const table = entityOptions ? toEntityTable(generated) : generated;
   checkHooks(className, tags, instance);
-  checkState(className, tags, instance);
-  const names = [...tags.values()].filter(({ kind }) => kind === 'derived').map(({ member }) => member);
-  const tables = listTables(instance);
-  const derivedTable = tables.find((field) => names.includes(field));
-  if (derivedTable)
-    throw mistake(className, derivedTable, 'is a table, which is always state; remove @derived');
-  hideTables(instance, tables);
-  const derived = names.length === 0 ? NO_DERIVED_FIELDS : readDerived(instance, names);
-  const named = { name, instance, derived, pending: new PendingFields() };
-  const initial = encodeMachineState(named);
   // One entity must not be able to store a value that stops the snapshots of all.
   const isTransactional = entityOptions !== undefined || !runsWithoutRollback(instance);
+  if (isTransactional) assertNoHiddenState(className, instance);
+  const tables = listTables(instance);
+  hideTables(instance, tables);
+  const named = { name, instance, pending: new PendingFields() };
+  const initial = encodeMachineState(named);
   if (entityOptions) checkEntityClass(instance);
-  else if (!isReservedMachine(machineId(name)))
-    adoptState({ ...named, isTransactional }, `new ${className}()`);
+  else adoptState(named, `new ${className}()`);
   const stale = table.state && findStaleField(table.state, instance);
   if (stale !== undefined) {
     const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
@@ -165,7 +153,7 @@ export function validateMachine(
     version: table.version ?? 1,
     table: {
       ...table,
-      ...(!instance.snapshot && { fields: getStateFields(named) }),
+      fields: getStateFields(named),
       ...(encoded.length > 0 && { arguments: encoded }),
       ...(formerNames.length > 0 && { names: [...formerNames, name] }),
     },
@@ -271,10 +259,6 @@ function checkMember(className: string, { input, kind, member }: MemberTag, inst
     if (input) throw mistake(className, member, 'is an event, which has no option input; remove it');
     return;
   }
-  if (kind === 'derived') {
-    if (!(member in (Object.getPrototypeOf(instance) as object))) return;
-    throw mistake(className, member, 'is decorated with @derived but is not a field');
-  }
   if (typeof value !== 'function')
     throw mistake(className, member, `is decorated with @${kind} but is not a method`);
   if (isAsync(value)) {
@@ -290,40 +274,19 @@ function isAsync(method: object): boolean {
   return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
 }
 
-type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'beforeErasure' | 'migrate';
-
-/** The allowed kinds of function for each hook, by constructor name. */
-const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
-  snapshot: ['Function', 'GeneratorFunction'],
-  restore: ['Function'],
-  restored: ['Function'],
-  sessionEnded: ['Function'],
-  beforeErasure: ['Function'],
-  migrate: ['Function'],
-};
-
-const WRONG_KIND_MESSAGE = {
-  snapshot: 'is async: it must be synchronous, or a generator that yields the state in chunks',
-  restore: 'is async or a generator: it must be synchronous, and read chunks with for … of',
-  restored: 'is async: it must be synchronous',
-  sessionEnded: 'is async: it must be synchronous',
-  beforeErasure: 'is async: it must be synchronous',
-  migrate: 'is async: it must be synchronous',
-} as const;
-
 /** When Decoraft calls each hook, for messages. */
 const HOOK_OCCASION = {
-  snapshot: 'when it takes a snapshot',
-  restore: 'when it restores a snapshot',
-  restored: 'after it has restored a snapshot',
   sessionEnded: 'when a session ends',
   beforeErasure: 'before it erases an entity',
   migrate: 'when the version changes',
 } as const;
 
+/** Other Raft libraries call such methods. A class that relies on that would lose data, or keep stale values. */
+const SNAPSHOT_HOOKS = ['snapshot', 'restore', 'restored'];
+
 /** Validates the methods that only Decoraft calls. */
 function checkHooks(className: string, tags: ReadonlyMap<string, MemberTag>, instance: StateMachine): void {
-  for (const hook of Object.keys(HOOK_FUNCTION_KINDS) as readonly Hook[]) {
+  for (const hook of Object.keys(HOOK_OCCASION) as readonly (keyof typeof HOOK_OCCASION)[]) {
     const method: unknown = instance[hook];
     const tag = tags.get(hook);
     if (tag)
@@ -339,32 +302,37 @@ function checkHooks(className: string, tags: ReadonlyMap<string, MemberTag>, ins
         `is called by Decoraft ${HOOK_OCCASION[hook]}, but is not a method; give the field another name`,
       );
     }
-    if (typeof method === 'function' && !HOOK_FUNCTION_KINDS[hook].includes(method.constructor.name)) {
-      throw mistake(className, hook, WRONG_KIND_MESSAGE[hook]);
-    }
+    if (typeof method === 'function' && isAsync(method))
+      throw mistake(className, hook, 'is async: it must be synchronous');
   }
-  if (instance.snapshot && !instance.restore)
-    throw mistake(className, 'snapshot', 'needs a matching restore() method');
-  if (instance.restore && !instance.snapshot)
-    throw mistake(className, 'restore', 'needs a matching snapshot() method');
+  for (const hook of SNAPSHOT_HOOKS) {
+    if (tags.has(hook) || typeof findMethod(instance, hook) !== 'function') continue;
+    const problem = 'looks like a hook, but Decoraft never calls it: snapshots store the fields as they are';
+    const remedy =
+      'keep plain data in them, and use a table or an index for lookups; rename it if it is a helper';
+    throw mistake(className, hook, `${problem}; ${remedy}`);
+  }
 }
 
-/** Rejects `#` fields, and derived fields that are never recomputed. */
-function checkState(className: string, tags: ReadonlyMap<string, MemberTag>, instance: StateMachine): void {
+/** Calls no getter. */
+function findMethod(instance: StateMachine, name: string): unknown {
+  let owner: object | null = instance;
+  while (owner && !Object.hasOwn(owner, name)) owner = Reflect.getPrototypeOf(owner);
+  return owner && Object.getOwnPropertyDescriptor(owner, name)?.value;
+}
+
+/** A transaction can only undo the changes of ordinary fields. */
+function assertNoHiddenState(className: string, instance: StateMachine): void {
+  if (hasPrivateIndexes(instance)) {
+    const problem = `${className} has the indexes of a built-in machine, which works neither as a base class nor in entities()`;
+    const remedy = 'register the built-in class itself, or keep the data in a table() of your own class';
+    throw new DecoraftError('InvalidArgument', `${problem}; ${remedy}`);
+  }
   const [hidden] = getPrivateFields(instance);
   if (hidden !== undefined) {
     const remedy = `write \`private ${hidden.slice(1)}\``;
     throw mistake(className, hidden, `cannot be stored in snapshots or rolled back: ${remedy}`);
   }
-  // A class with its own snapshot() may recompute its derived fields in restore().
-  if (instance.snapshot) return;
-  const derived = [...tags.values()].find(({ kind }) => kind === 'derived');
-  if (!derived || instance.restored) return;
-  throw mistake(
-    className,
-    derived.member,
-    'is derived, but the class has no restored() method to recompute it',
-  );
 }
 
 function assertEventsDecorated(
@@ -386,11 +354,11 @@ function assertTableUpToDate(
 ): void {
   const generated = new Map(operations.map((operation) => [operation.name, operation]));
   for (const tag of tags.values()) {
-    const stale = tag.kind === 'derived' ? undefined : describeStaleness(tag, generated.get(tag.member));
+    const stale = describeStaleness(tag, generated.get(tag.member));
     if (stale) throw mistake(className, tag.member, `${stale}; run \`decoraft generate\``);
   }
   for (const { name } of operations) {
-    if ((tags.get(name) ?? { kind: 'derived' }).kind === 'derived') {
+    if (!tags.has(name)) {
       throw mistake(className, name, 'is in the generated table but not decorated; run `decoraft generate`');
     }
   }

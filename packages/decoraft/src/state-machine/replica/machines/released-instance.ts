@@ -4,6 +4,7 @@
  * And the program may contain an edit that the generator has never seen, which would run old entries through new
  * code.
  */
+import { DecoraftError } from '../../../base/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
@@ -17,16 +18,23 @@ import {
 } from './definition.js';
 import { assertGeneratedMembers } from './registration.js';
 import { getCurrentClass } from '../../state/evaluations.js';
+import { runsWithoutRollback } from './without-rollback.js';
 
 const originals = new WeakMap<StateMachine, StateMachine>();
 
 /**
  * Returns an instance of a bundled class, with the arguments and options of the original.
  *
- * @throws DecoraftError `InvalidArgument` if the original class differs from its generated table.
+ * @throws DecoraftError `InvalidArgument` if the original class differs from its generated table, or runs
+ *   without rollback.
  */
 export function createReleasedInstance(original: StateMachine, bundled: BundledClass): StateMachine {
   assertGeneratedMembers(original);
+  // Decoraft's own machines have no bundles.
+  if (runsWithoutRollback(original)) {
+    const problem = `${original.constructor.name}.$withoutRollback is only for Decoraft's own machines`;
+    throw new DecoraftError('InvalidArgument', `${problem}; remove it`);
+  }
   const definition = getDefinition(original.constructor);
   const type = getCurrentClass(bundled);
   const options = getEntityOptions(original);

@@ -1,16 +1,14 @@
 /**
  * Moves a machine from a discarded evaluation of its release to the current one: see `state/evaluations.ts`.
  *
- * The fields of the state are data, which refers to no module, so they move without a copy. All other fields may
- * hold objects of the old classes. The hooks of the new instance build them again, as after a snapshot.
+ * The fields of the state are data, which refers to no module, so they move without a copy.
  */
 import type { StateMachine } from '../../api/machine.js';
-import { callRestoredHook, restoreMachineState } from '../../state/machine-state.js';
+import { restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import { takeState } from './migration.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { createFreshInstance, replaceInstance } from './released-instance.js';
-import { encodeDiscarded } from './state-rescue.js';
 
 export interface ReloadOptions {
   /** Whether the new instance takes the state of the old one. Otherwise it has the initial state. */
@@ -23,7 +21,7 @@ export interface ReloadOptions {
  * Replaces the instance of a machine. The machine stays the same object, because a call that is tried again still
  * refers to it.
  *
- * @throws What the constructor or a hook throws. The machine is unchanged then.
+ * @throws What the constructor throws. The machine is unchanged then.
  */
 export function reloadInstance(machine: RegisteredMachine, { bindEvents, keepsState }: ReloadOptions): void {
   const old = machine.instance;
@@ -32,8 +30,7 @@ export function reloadInstance(machine: RegisteredMachine, { bindEvents, keepsSt
   const fresh = { ...machine, instance, inputs };
   bindEvents(fresh);
   if (keepsState) {
-    restoreMachineState(fresh, takeState(machine, [], fresh, encodeDiscarded));
-    callRestoredHook(fresh);
+    restoreMachineState(fresh, takeState(machine, [], fresh));
     moveInitialRows(old, instance);
   }
   replaceInstance(old, instance);

@@ -17,12 +17,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '../../../protocol/index.js';
-import {
-  callRestoredHook,
-  decodeMachineState,
-  resetMachineState,
-  restoreMachineState,
-} from '../../state/machine-state.js';
+import { resetMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import {
   type BundledClass,
@@ -33,7 +28,7 @@ import {
   type MachineClass,
 } from './definition.js';
 import { type ActivatedOperations, getPendingFields, listFields } from './machine-versions.js';
-import { createStep, type EncodeState, takeState } from './migration.js';
+import { createStep, takeState } from './migration.js';
 import {
   createMismatch,
   createMissingCodeError,
@@ -52,7 +47,6 @@ import {
   isDiscarded,
 } from '../../state/evaluations.js';
 import { reloadInstance, type ReloadOptions } from './reload.js';
-import { forgetTestedState } from './state-rescue.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
@@ -187,38 +181,28 @@ export class VersionedMachine {
    */
   become(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
     updatePendingFields(runnable, table);
-    forgetTestedState(this.#active);
     this.#active = runnable;
   }
 
   /**
    * Activates a class, and passes the state to it.
    *
-   * @throws DecoraftError Like {@link takeState} and the hooks of the class; the active one is unchanged then.
+   * @throws DecoraftError Like {@link takeState}; the active one is unchanged then.
    */
-  switchTo(runnable: RegisteredMachine, table: ActivatedOperations, encode?: EncodeState): void {
+  switchTo(runnable: RegisteredMachine, table: ActivatedOperations): void {
     const before = this.#active;
     if (before === runnable) return this.become(runnable, table);
     updatePendingFields(runnable, table);
-    restoreMachineState(
-      runnable,
-      takeState(before, this.getMigrations(before.table, runnable), runnable, encode),
-    );
-    callRestoredHook(runnable);
+    restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
     this.#active = runnable;
-    forgetTestedState(before);
-    withoutLimits(() => freeState(before));
+    // Frees the old state.
+    withoutLimits(() => resetMachineState(before, before.initial));
   }
 
-  /**
-   * Activates a class with its initial state. On some replicas, it may have the state of a removed machine.
-   *
-   * @throws DecoraftError Like the hooks of the class.
-   */
+  /** Activates a class with its initial state. On some replicas, it may have the state of a removed machine. */
   restart(runnable: RegisteredMachine, table: ActivatedOperations): void {
     updatePendingFields(runnable, table);
     resetMachineState(runnable, runnable.initial);
-    forgetTestedState(this.#active);
     this.#active = runnable;
   }
 
@@ -250,10 +234,7 @@ export class VersionedMachine {
     const { bindEvents } = this.#options;
     const discarded = this.#loaded.filter(({ instance }) => isDiscarded(instance.constructor));
     const holder = keepsState && !this.#active.entityOptions ? this.#active : undefined;
-    for (const version of discarded)
-      if (version !== holder) reloadInstance(version, { bindEvents, keepsState: false });
-    // Last, because its hooks may fail.
-    if (holder && discarded.includes(holder)) reloadInstance(holder, { bindEvents, keepsState });
+    for (const version of discarded) reloadInstance(version, { bindEvents, keepsState: version === holder });
   }
 
   /** Yields the classes that may have the recorded code, the best match first. */
@@ -327,12 +308,4 @@ function updatePendingFields(runnable: RegisteredMachine, table: ActivatedOperat
   // A command may have changed them.
   pending.reset(instance);
   pending.replace(getPendingFields(runnable, table), initial);
-}
-
-function freeState(machine: RegisteredMachine): void {
-  try {
-    restoreMachineState(machine, decodeMachineState(machine, machine.initial));
-  } catch {
-    // Its `restore()` failed, but this class is not used any more.
-  }
 }

@@ -8,6 +8,7 @@
  * - Nothing checks or copies the values that a command stores.
  * - Nothing observes its changes. So live queries must name their keys (see `dependOnKey`), a full node needs
  *   `commandsThatAddData`, and commands wait for snapshots (see {@link findShallowCollections}).
+ * - It may have `#` fields, which are not part of its state (see {@link hasPrivateIndexes}).
  */
 import type { StateMachine } from '../../api/machine.js';
 
@@ -17,6 +18,15 @@ import type { StateMachine } from '../../api/machine.js';
  */
 export function runsWithoutRollback(instance: StateMachine): boolean {
   return Object.getOwnPropertyDescriptor(instance.constructor, '$withoutRollback')?.value === true;
+}
+
+/**
+ * Whether a machine has the method `$rebuildIndexes()`, which runs whenever its state was replaced. That method must
+ * clear the `#` fields, and compute them from the state. No rollback could restore them, so such a class can neither be
+ * extended nor have entities.
+ */
+export function hasPrivateIndexes(instance: StateMachine): boolean {
+  return '$rebuildIndexes' in instance;
 }
 
 /**

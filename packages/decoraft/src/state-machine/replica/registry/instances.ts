@@ -1,5 +1,5 @@
 import type { UndoLog } from '../../state/undo-log.js';
-import type { MachineDecoder } from '../../state/machine-decoder.js';
+import type { StateDecoder } from '../../state/decoder.js';
 import type { Invocation, RunningCommand } from '../execution/running-command.js';
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';
@@ -102,7 +102,7 @@ export interface Instances {
    * @param stored `undefined` for the initial state.
    * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
    */
-  decode(version: RegisteredMachine, table?: ActivatedOperations, stored?: MachineDecoder): () => void;
+  decode(version: RegisteredMachine, table?: ActivatedOperations, stored?: StateDecoder): () => void;
   /** Called when the whole replica is restored. */
   restored?(): void;
   /** Called when the machine has left a discarded evaluation of its code. */

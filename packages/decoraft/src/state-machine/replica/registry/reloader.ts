@@ -9,7 +9,7 @@ type Limit = (call: UserCall, work: () => void) => void;
 export class Reloader implements CodeReloader {
   readonly #core: { readonly machines: MachineRegistry };
   /**
-   * The instances whose hooks have failed to pass their state on. They continue with their old code, because they have
+   * The instances whose successors could not be constructed. They continue with their old code, because they have
    * the only copy of that state. Another try before each call could take a whole time limit.
    */
   readonly #stuck = new WeakSet<object>();
@@ -48,7 +48,7 @@ export class Reloader implements CodeReloader {
       if (limit) limit({ machine: active, method: `the reload of ${active.name}`, isLarge: true }, reload);
       else reload();
     } catch {
-      // The hook has reported its bug, or the supervisor its fault.
+      // The supervisor reports a fault. A constructor that throws only now must not fail every call.
       rethrowFault();
       this.#stuck.add(active.instance);
     }

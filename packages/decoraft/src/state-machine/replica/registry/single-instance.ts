@@ -1,6 +1,5 @@
 import { DecoraftError } from '../../../base/index.js';
-import type { DecodedState } from '../../state/machine-decoder.js';
-import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import { decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import type { MachineViews } from '../execution/machine-views.js';
 import type { Instances } from './instances.js';
 import { type ActivatedOperations, getPendingFields } from '../machines/machine-versions.js';
@@ -27,7 +26,6 @@ export function createSingleInstance(
         restoreMachineState(version, decoded);
       };
     },
-    restored: () => callRestoredHook(machine.active),
     beforeSwitch(isOtherClass) {
       if (isOtherClass) views.settle(machine.active.id);
     },
@@ -42,12 +40,9 @@ export function createSingleInstance(
 function assertNoFieldsLost(
   runnable: RegisteredMachine,
   table: ActivatedOperations | undefined,
-  decoded: DecodedState,
+  state: object,
 ): void {
-  const state: unknown = decoded.kind === 'state' ? decoded.state : undefined;
-  const field = getPendingFields(runnable, table).find((name) =>
-    Object.hasOwn(Object(state) as object, name),
-  );
+  const field = getPendingFields(runnable, table).find((name) => Object.hasOwn(state, name));
   if (field === undefined) return;
   const { name } = runnable.instance.constructor;
   throw new DecoraftError(

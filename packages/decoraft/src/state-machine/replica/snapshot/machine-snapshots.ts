@@ -21,7 +21,6 @@ export function viewMachines(machines: MachineRegistry): readonly MachineView[] 
   return views;
 }
 
-/** Both methods throw `Internal` if a machine's own hook throws. */
 export interface DecodedMachines {
   install(): void;
   /** Must be called when the whole replica is restored. */

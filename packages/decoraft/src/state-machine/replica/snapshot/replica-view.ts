@@ -1,8 +1,8 @@
 import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '../../../base/index.js';
 import { type MachineHash, MASTER_MACHINE } from '../../../protocol/index.js';
 import type { RowView } from '../../../rows/index.js';
-import { MachineDecoder } from '../../state/machine-decoder.js';
-import type { YieldToEventLoop } from '../../state/machine-state.js';
+import { StateDecoder } from '../../state/decoder.js';
+import { decodeStored, type YieldToEventLoop } from '../../state/machine-state.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
 import type { MachineView } from '../execution/machine-views.js';
 import { decodeSections, type Section, type SectionData } from '../common/sections.js';
@@ -81,8 +81,8 @@ export class ReplicaView {
    * that have applied the same log. Leaving the loop early closes the view.
    *
    * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
-   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
-   *   machine's `snapshot()` throws; the reason given to {@link close}. The replica is unchanged.
+   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; the reason
+   *   given to {@link close}. The replica is unchanged.
    */
   async *chunks(yieldToEventLoop?: YieldToEventLoop): AsyncGenerator<Uint8Array, void> {
     try {
@@ -208,8 +208,8 @@ export class ReplicaView {
 }
 
 /**
- * Passes the chunks of a view on, and ends only after it has read them as a restore would. The machines' own
- * `restore()` methods do not run. Keeps neither the bytes nor a second copy of the state.
+ * Passes the chunks of a view on, and ends only after it has read them as a restore would. Keeps
+ * neither the bytes nor a second copy of the state.
  *
  * @throws DecoraftError `Internal` if the snapshot could not be restored.
  */
@@ -218,14 +218,15 @@ export async function* verifySnapshot(
   sections: readonly Section[],
 ): AsyncGenerator<Uint8Array> {
   try {
-    const reader = new SnapshotReader(() => new MachineDecoder(true));
+    const reader = new SnapshotReader(() => new StateDecoder(true));
     for await (const chunk of chunks) {
       reader.push(chunk);
       yield chunk;
     }
     const snapshot = reader.end();
     decodeSections(sections, snapshot);
-    for (const { decoder, machine } of snapshot.states) decoder.end(`the machine with ID ${machine}`);
+    for (const { decoder, machine } of snapshot.states)
+      decodeStored(decoder, `the machine with ID ${machine}`);
   } catch (cause) {
     if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
     const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;

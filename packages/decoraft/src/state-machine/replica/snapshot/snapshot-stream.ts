@@ -9,7 +9,7 @@ import {
 } from '../../../base/index.js';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
 import { RowTotals } from '../../../rows/index.js';
-import { MachineDecoder } from '../../state/machine-decoder.js';
+import { StateDecoder } from '../../state/decoder.js';
 import { toEnded } from '../sessions/sessions.js';
 import {
   decodeHead,
@@ -129,7 +129,7 @@ const asBlock = (bytes: Uint8Array): Uint8Array => new ByteWriter(bytes.length +
 /** The state of one machine in a snapshot that was read. */
 export interface StoredMachine {
   readonly machine: MachineId;
-  readonly decoder: MachineDecoder;
+  readonly decoder: StateDecoder;
 }
 
 /** The replicated state of a group at one log index. */
@@ -140,7 +140,7 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
 }
 
 /** Returns the decoder for the state of a machine; `undefined` to only check the state. */
-type CreateDecoder = (machine: MachineId) => MachineDecoder | undefined;
+type CreateDecoder = (machine: MachineId) => StateDecoder | undefined;
 
 /** Receives the next of a section's chunks: see `SectionData`. */
 export type OnSectionChunk = (name: string, chunk: Uint8Array, isCompared: boolean) => void;
@@ -220,7 +220,7 @@ export async function readSnapshotHead(chunks: AsyncIterable<Uint8Array>): Promi
   throw corrupted('it ends within its head');
 }
 
-class MachineHasher extends MachineDecoder {
+class MachineHasher extends StateDecoder {
   readonly hasher = new Hasher128();
 
   override push(bytes: Uint8Array): void {
@@ -282,8 +282,8 @@ function* sized(): Parser<Uint8Array> {
   return yield new ByteReader(yield 4).u32();
 }
 
-function* storedMachine(machine: MachineId, given: MachineDecoder | undefined): Parser<StoredMachine> {
-  const decoder = given ?? new MachineDecoder(true);
+function* storedMachine(machine: MachineId, given: StateDecoder | undefined): Parser<StoredMachine> {
+  const decoder = given ?? new StateDecoder(true);
   for (let block = yield* sized(); block.length > 0; block = yield* sized()) decoder.push(block);
   return { machine, decoder };
 }

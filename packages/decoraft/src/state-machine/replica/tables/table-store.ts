@@ -95,7 +95,7 @@ export class TableStore {
   /** Like {@link write}, for the other rows that a call has changed. */
   writeChanges(changes: ReadonlyMap<RowKey, RowChange>): void {
     const rowDigest = new Digest();
-    // A sum, because the order of the writes has no effect, and may follow a derived field.
+    // A sum, because the order of the writes has no effect.
     let sum = 0;
     for (const [key, { after: value, before }] of changes) {
       this.#replace(key, before, value);
