@@ -18,6 +18,7 @@ interface Target {
   readonly key?: string;
   readonly overwrites?: boolean;
   readonly origin?: ImportOrigin;
+  readonly version?: number;
 }
 
 export async function beginImport(group: Group, machine: string): Promise<void> {
@@ -26,7 +27,7 @@ export async function beginImport(group: Group, machine: string): Promise<void> 
 
 export function importData(
   group: Group,
-  { key, machine, origin, overwrites = false }: Target,
+  { key, machine, origin, overwrites = false, version }: Target,
   data: ImportedData,
 ): Promise<ImportResult> {
   const call = toCall(IMPORT_DATA, [
@@ -35,6 +36,7 @@ export function importData(
     new Secret(encodeImportedData(data)),
     overwrites,
     origin,
+    version,
   ]);
   return group.command({ ...call, key, keyMachine: machine }) as Promise<ImportResult>;
 }

@@ -192,7 +192,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   aws4fetch: ['storage'],
   commander: ['cli'],
   '@duckdb/node-api': ['cli'],
-  'csv-parse': ['cli'],
   '@opentelemetry/api': ['entries'],
   esbuild: ['codegen'],
   'ts-morph': ['codegen'],

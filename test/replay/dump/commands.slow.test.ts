@@ -1,25 +1,22 @@
 /** `dump`, `sql` and `import`, against real nodes. */
 import { Queues } from '@decoraft/collections';
-import type { StateMachine } from 'decoraft';
-import { connect, Secret } from 'decoraft/client';
+import { Secret } from 'decoraft/client';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
-import { createSecret, createToken, entities, startNode } from 'decoraft/server';
+import { createToken, entities } from 'decoraft/server';
 import * as fc from 'fast-check';
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { MAIN, Workspace } from '../../../packages/cli/test/command.js';
+import { expect, it, vi } from 'vitest';
+import { MAIN } from '../../../packages/cli/test/command.js';
 import { PAGES } from '../../support/documentation.js';
 import { beginImport, importData } from '../../support/imports.js';
-import { freePeers } from '../../support/node-process.js';
-import { useProductionMode } from '../../support/production.js';
 import { call } from '../../rigs/swarm/feature.js';
 import { FlowClient } from '../../state-machine/workflows/generated/flow.client.js';
 import { Flow } from '../../state-machine/workflows/generated/operations.js';
 import { Depot, Jug, Patron, Shelf, Urn } from './generated/operations.js';
+import { decoraft, secret, startCluster, useWorkspace, workspace } from './support.js';
 
-const secret = createSecret();
 const createCode = () => ({
   machines: { shelves: entities(Shelf), depot: new Depot(), jugs: entities(Jug), queues: new Queues() },
   placement: {},
@@ -48,35 +45,9 @@ const GOODS = fc.record(
   { noNullPrototype: true },
 );
 
-let workspace: Workspace;
+useWorkspace();
 
-beforeEach(useProductionMode);
-beforeEach(() => {
-  workspace = new Workspace({
-    'app.mjs': 'export const { machines, placement } = createCode();',
-    '.env': `DECORAFT_SECRET=${secret}`,
-  }).install();
-});
-afterEach(() => void vi.unstubAllGlobals().unstubAllEnvs());
-
-/** Starts an empty cluster, to which the following commands go. */
-async function start(create: () => { machines: Record<string, StateMachine> } = createCode) {
-  vi.stubGlobal('createCode', create);
-  const peers = await freePeers(['a']);
-  const logged: string[] = [];
-  const logger = { log: (_level: string, message: string) => void logged.push(message) };
-  const options = { id: 'a', peers, secret, dataDir: ':memory:', logger, handleSignals: false };
-  const node = await startNode({ ...options, ...create(), settings: { electionTicks: 3 } });
-  const client = await connect([peers['a']!], { secret, sessionTimeoutMs: 60_000 });
-  onTestFinished(() => client.close().then(() => node.close()));
-  vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
-  return { client, logged, node };
-}
-
-async function decoraft(line: string, ...more: string[]): Promise<string> {
-  const { code, errors, output } = await workspace.run(...line.split(' '), ...more, '--app=app.mjs');
-  return code === 0 ? output : `${code}: ${output}${errors}`;
-}
+const start = (create: Parameters<typeof startCluster>[0] = createCode) => startCluster(create);
 
 it('brings random values of every type into an empty cluster', async () => {
   const first = await start();
@@ -131,15 +102,15 @@ it('imports CSV, names bad rows, and overwrites only on request', async () => {
     workspace.write('shelves.csv', `id,name,opened\n1,Ada,2026-03-01 10:00:00+01\n${rows}\n`);
     return decoraft('import shelves.csv --key id', ...flags);
   };
-  expect(await load('2,Bob,yesterday')).toMatch(/^1: shelves.csv:3: opened.*Nothing was imported/s);
+  expect(await load('2,Bob,yesterday')).toMatch(/^1: shelves.csv, row 2: opened.*Nothing was imported/s);
   expect(await load('1,Bob,2026-01-01', '--overwrite')).toMatch(
-    /^1: shelves.csv:3: has the same key as line 2/,
+    /^1: shelves.csv, row 2: has the same key as shelves.csv, row 1/,
   );
-  expect(await load('2,"Bo')).toMatch(/^1: .*shelves.csv:\d: Quote Not Closed/s);
-  expect(await load('2,Ada,2026-01-01', '--dry-run')).toMatch(/^1: .*shelves.csv:3: .*byName/s);
-  expect(await load('2,Ada,2026-01-01')).toMatch(/^1: shelves: 1 created.*shelves.csv:3: .*byName/s);
+  expect(await load('2,"Bo')).toMatch(/^1: .*shelves.csv:3: this is not valid CSV/s);
+  expect(await load('2,Ada,2026-01-01', '--dry-run')).toMatch(/^1: .*shelves.csv, row 2: .*byName/s);
+  expect(await load('2,Ada,2026-01-01')).toMatch(/^1: shelves: 1 created.*shelves.csv, row 2: .*byName/s);
   expect(await load('2,Bob,2026-01-01')).toBe('shelves: 1 created, 1 unchanged\n');
-  expect(await load('2,Cy,2026-01-01')).toMatch(/^1: .*shelves.csv:3: .*--overwrite/s);
+  expect(await load('2,Cy,2026-01-01')).toMatch(/^1: .*shelves.csv, row 2: .*--overwrite/s);
   expect(await load('2,Cy,2026-01-01', '--skip-existing')).toBe('shelves: 1 unchanged, 1 kept\n');
   expect(await load('2,Cy,2026-01-01', '--overwrite')).toBe('shelves: 1 replaced, 1 unchanged\n');
   expect(await decoraft('sql --csv', 'select name, opened from shelves')).toBe(
@@ -238,14 +209,14 @@ it('shows runs and timers, refuses to round an integer, and logs its operator', 
     '_key,args,key,command\nf,[3600000],s,remove\n',
   );
   workspace.write('jugs.csv', '_key,cents\nj,9007199254740993\n');
-  expect(await decoraft('import jugs.csv')).toMatch(/^1: jugs.csv:2: cents/);
+  expect(await decoraft('import jugs.csv')).toMatch(/^1: jugs.csv, row 1: cents/);
   expect(logged.join()).toMatch(/copies all data.*an operator/);
 });
 
 it('runs the commands of the guide', async () => {
   await start(() => ({ machines: { users: entities(Patron), shop: new Depot(), items: entities(Shelf) } }));
   workspace.write('people.csv', 'id,joined\nada,2026-03-01\n');
-  workspace.write('orders.jsonl', '{"user":"ada","id":"1","cents":5}\n');
+  workspace.write('orders.csv', 'buyer,id,euros\nada,1,0.05\n');
   workspace.write('shop.items.csv', '_row,name\ntea,Tea\n');
   await decoraft('import shop.items.csv');
   const lines = PAGES.get('docs/guide/dump.md')!.matchAll(

@@ -39,6 +39,7 @@ it('a project of rc.3 is released again, and imports its dump into an empty clus
   await node.until('the group abroad', () => workspace.has('data/a/placed/abroad/metadata'));
   const imported = await workspace.runAlone('import', 'dump');
   expect(imported.code, imported.errors).toBe(0);
+  expect(imported.output).toContain('_timers: 1 created');
 
   await using cluster = await connect([address], { secret });
   // Release 2 has converted 50 euros before the dump. The import must not convert them again.

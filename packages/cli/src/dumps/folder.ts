@@ -46,6 +46,12 @@ export async function writeFolder(
   return manifest;
 }
 
+/** Whether the folder is a dump, perhaps a damaged one. Other programs also write files of this name. */
+export async function hasManifest(folder: string): Promise<boolean> {
+  const text = await readFile(join(folder, MANIFEST), 'utf8').catch(() => '');
+  return text.includes('"format"') && text.includes('"timeMs"');
+}
+
 export async function readDumpManifest(folder: string): Promise<Manifest> {
   try {
     const manifest = JSON.parse(await readFile(join(folder, MANIFEST), 'utf8')) as Manifest;
@@ -60,7 +66,7 @@ export async function readDumpManifest(folder: string): Promise<Manifest> {
 }
 
 /** Yields the text of a file in pieces. @param onRead Receives the bytes so far. */
-export async function* readText(path: string, onRead?: (bytes: number) => void): AsyncGenerator<string> {
+async function* readText(path: string, onRead?: (bytes: number) => void): AsyncGenerator<string> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   const stream = createReadStream(path);
   try {

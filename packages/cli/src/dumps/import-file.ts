@@ -1,164 +1,272 @@
-/** Reads a file of JSON Lines or CSV, and turns each of its rows into checked data for one instance. */
-import { CsvError, parse } from 'csv-parse';
+/** Reads a file of JSON Lines, and turns each of its rows into the fields of an instance, or into a row of a table. */
+import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import {
   checkEntityKey,
+  DEFAULT_GROUP,
   type ImportedData,
+  type ImportedFields,
+  type ImportedRows,
   type ImportOrigin,
-  type ImportTarget,
   isPlainObject,
   parseStateTypes,
+  type StateTypes,
 } from 'decoraft/internal/protocol';
 import {
   type Cells,
   checkImportedData,
   COLUMN,
-  getColumnType,
+  type DeclaredType,
   Layout,
+  type Program,
   readCell,
   type TableDescription,
+  type toActivatedOperations,
+  UNDECLARED,
 } from 'decoraft/internal/replay';
-import { pipeline } from 'node:stream';
+import { stat } from 'node:fs/promises';
 import { UsageError } from '../command.js';
-import { readLines, readText } from './folder.js';
+import { type Manifest, readLines } from './folder.js';
+import { adaptCsvCell, adaptValue, findDigits, parseExactJson, tryParseJson } from './foreign-values.js';
 
-/** No command is larger. Without a limit, one stray quote would read the rest of the file into memory. */
-const MAX_CSV_ROW_BYTES = 2 ** 24;
-
-export interface ImportFile {
-  readonly path: string;
-  readonly machine: string;
-  /** The table or Map that receives the rows. Without it, each row has the fields of an instance. */
-  readonly field: string | undefined;
-  /** Set if the file is part of a dump. */
-  readonly table?: TableDescription | undefined;
-  /** The moment of that dump, in milliseconds since 1970. */
-  readonly dumpedMs?: number | undefined;
+/** A machine in one group of the cluster. */
+export interface Target {
+  readonly group: string;
+  readonly hasKeys: boolean;
+  readonly table: ReturnType<typeof toActivatedOperations>;
 }
 
-export interface FileRow {
-  /** The line on which the row ends, from 1. */
-  readonly line: number;
-  /** In CSV, each cell is a text or null. Throws for invalid JSON. */
-  readonly readCells: () => Cells;
-}
-
-export interface CheckedRow {
+/** Checked data for one instance. */
+export interface Item<Data = ImportedData> {
+  /** The file and the line, for problems. */
+  readonly place: string;
+  /** The length of its JSON. */
+  readonly length: number;
+  readonly target: Target;
   /** Empty for a single machine. */
   readonly key: string;
-  readonly data: ImportedData;
+  readonly data: Data;
   readonly origin: ImportOrigin | undefined;
 }
 
-/** The columns that have the keys, in place of Decoraft's own. */
-export interface KeyColumns {
-  readonly key?: string;
-  readonly rowKey?: string;
+/** One reading of all sources: the check, or the import itself. */
+export interface Pass {
+  /** @param group The group that the row names. */
+  open(group: string, machine: string): Promise<Target>;
+  /** Loads the user's classes, which only an older dump needs. */
+  loadProgram(): Promise<Program>;
+  /** Returns `undefined` if `work` throws, and reports that as a problem. */
+  attempt<Result>(place: string, work: () => Result): Result | undefined;
+  /** Whether there are enough problems to show. */
+  isStopped(): boolean;
+  showProgress(path: string, done: number, total: number): void;
 }
 
-const isCsv = (path: string): boolean => /\.csv$/i.test(path);
+/** The data for one machine. */
+export interface Source {
+  readonly machine: string;
+  /** The table or Map that receives the rows. Without it, each row has the fields of an instance. */
+  readonly field: string | undefined;
+  read(pass: Pass): AsyncIterable<Item>;
+  /** The parts with the timers of the instances that the last {@link read} has found. */
+  readonly timers?: readonly Item[];
+}
+
+export interface DumpedTable {
+  readonly folder: string;
+  readonly manifest: Manifest;
+  readonly table: TableDescription;
+}
+
+export interface ImportFile {
+  readonly path: string;
+  /** Precedes the number of a line in a problem. */
+  readonly label: string;
+  /** The origin of the values. Those of a dump need no conversion, and those of CSV are all texts. */
+  readonly format: 'dump' | 'json' | 'select' | 'csv';
+  /** The table that the file has, or from which it was selected. */
+  readonly dumped?: DumpedTable | undefined;
+}
+
+export interface Row extends Pick<Item, 'length' | 'place'> {
+  readonly group: string;
+  readonly cells: Cells;
+}
 
 export async function* readRows(
-  { path, table }: ImportFile,
-  onRead: (bytes: number) => void,
-): AsyncGenerator<FileRow> {
-  if (isCsv(path)) yield* readCsv(path, onRead);
-  else
-    for await (const { number, text } of readLines(path, table, onRead))
-      yield { line: number, readCells: () => parseObject(text) };
-}
-
-function parseObject(text: string): Cells {
-  const json = tryParseJson(text);
-  // The error of the parser would quote the line, which may have a secret.
-  if (!isPlainObject(json)) throw new Error('this is not a complete JSON object; write one object per line');
-  return json;
-}
-
-async function* readCsv(path: string, onRead: (bytes: number) => void): AsyncGenerator<FileRow> {
-  const parser = parse({
-    columns(names: string[]) {
-      const invalid = names.findIndex((name, at) => !name || names.indexOf(name) < at);
-      if (invalid < 0) return names;
-      throw new Error(`${path}:1: column ${invalid + 1} has no name of its own; correct the header`);
-    },
-    info: true,
-    skip_empty_lines: true,
-    max_record_size: MAX_CSV_ROW_BYTES,
-    cast: (text, { quoting }) => (text === '' && !quoting ? null : text),
-  });
-  // The loop receives all errors.
-  const rows = pipeline(readText(path, onRead), parser, () => undefined) as AsyncIterable<{
-    info: { lines: number };
-    record: Cells;
-  }>;
-  try {
-    for await (const { info, record } of rows) yield { line: info.lines, readCells: () => record };
-  } catch (cause) {
-    // The rest of the message quotes the cell, which may be a secret.
-    throw cause instanceof CsvError
-      ? new Error(
-          `${path}:${parser.info.lines}: ${cause.message.split(':')[0]}; correct its quotes and commas`,
-        )
-      : cause;
+  pass: Pass,
+  { dumped, format, label, path }: ImportFile,
+): AsyncGenerator<Row, undefined> {
+  const { size } = await stat(path);
+  const table = format === 'dump' ? dumped?.table : undefined;
+  for await (const { number, text } of readLines(path, table, (done) =>
+    pass.showProgress(path, done, size),
+  )) {
+    if (pass.isStopped()) return;
+    const place = `${label}${number}`;
+    const row = pass.attempt(place, () => {
+      const cells = format === 'json' ? parseExactJson(text) : tryParseJson(text);
+      // The error of the parser would quote the line, which may have a secret.
+      if (!isPlainObject(cells))
+        throw new Error('this is not a complete JSON object; write one object per line');
+      return { place, length: text.length, cells, group: readText(cells, COLUMN.group) ?? DEFAULT_GROUP };
+    });
+    if (row) yield row;
   }
+}
+
+export interface Receiver extends Pick<Source, 'field' | 'machine'> {
+  /** The column with the key of the entity, in place of Decoraft's own. */
+  readonly keyColumn: string | undefined;
+}
+
+/** Each row of the file is stored or kept on its own. */
+export function createFileSource(file: ImportFile, receiver: Receiver): Source {
+  const { field, machine } = receiver;
+  const readers = new Map<Target, RowReader>();
+  async function createReader(pass: Pass, target: Target): Promise<RowReader> {
+    const { dumped, format } = file;
+    const { activated, state } = target.table;
+    const version = dumped ? await getDumpedVersion(dumped, target, pass) : activated.version;
+    if (version !== activated.version)
+      throw new Error(
+        `${dumped!.table.name} has version ${version} of ${machine}, but the cluster runs version ${activated.version}; ` +
+          'import the folder of the dump, which migrates it',
+      );
+    const hasSameLayout = format === 'dump' && dumped?.table.field === field;
+    return new RowReader(file, receiver, target, (hasSameLayout && dumped?.table.state) || state!);
+  }
+  return {
+    machine,
+    field,
+    async *read(pass) {
+      for await (const row of readRows(pass, file)) {
+        const target = await pass.open(row.group, machine);
+        if (!readers.has(target)) readers.set(target, await createReader(pass, target));
+        const item = pass.attempt(row.place, () => checkItem(readers.get(target)!.read(row)));
+        if (item) yield item;
+      }
+    },
+  };
+}
+
+export function checkItem<Checked extends Pick<Item, 'data' | 'key' | 'target'>>(item: Checked): Checked {
+  checkImportedData(item.target.table, item.key || undefined, item.data);
+  return item;
+}
+
+/** Returns the version of the target whose meaning the rows have. Throws if that is unknown, or newer than the target. */
+export async function getDumpedVersion(
+  { folder, manifest, table }: DumpedTable,
+  target: Target,
+  pass: Pass,
+): Promise<number> {
+  const { activated, machine: className, name, names = [name] } = target.table;
+  // The versions of another class say nothing about this one.
+  if (!names.includes(table.machine) && (table.className ?? className) !== className)
+    return activated.version;
+  const tables = manifest.tables.filter(({ machine }) => machine === table.machine);
+  const version = table.version ?? tables[0]!.version ?? (await inferVersion(tables, target, pass));
+  if (version === undefined)
+    throw new Error(
+      `the dump does not record its version of ${table.machine}, whose migrations may have changed the meaning of its fields; ` +
+        `add "version": ${activated.version} to the table ${tables[0]!.name} in the manifest.json of ${folder} if the dumped ` +
+        'cluster had run all of them, or else its lower version',
+    );
+  if (Number.isInteger(version) && version >= 1 && version <= activated.version) return version;
+  throw new Error(
+    `the dump has version ${version} of ${table.machine}, but the cluster runs version ${activated.version}; ` +
+      'deploy the release of the dump first',
+  );
+}
+
+/** A dump of 1.0.0-rc.3 records no version. Returns the only one that has all its fields, if there is such a version. */
+async function inferVersion(
+  tables: readonly TableDescription[],
+  { group, table }: Target,
+  pass: Pass,
+): Promise<number | undefined> {
+  const { activated: definition } = table;
+  if (definition.version === 1) return 1;
+  const ownColumns: readonly string[] = Object.values(COLUMN);
+  const names = tables
+    .flatMap(({ columns, field }) => field ?? Object.keys(columns))
+    .filter((name) => !ownColumns.includes(name));
+  const fits = ({ fields }: StateTypes): boolean => names.every((name) => Object.hasOwn(fields, name));
+  const versions = fits(table.state!) ? [definition.version] : [];
+  try {
+    const program = await pass.loadProgram();
+    for (let version = 1; version < definition.version; version++)
+      if (fits(program.openImportMigration({ group, version, definition }).state)) versions.push(version);
+  } catch {
+    // Without its release, a version cannot be ruled out.
+    return undefined;
+  }
+  return versions.length === 1 ? versions[0] : undefined;
 }
 
 export class RowReader {
   readonly #file: ImportFile;
-  readonly #target: ImportTarget;
+  readonly #field: string | undefined;
+  readonly #target: Target;
   readonly #layout: Layout;
   readonly #keyColumn: string;
-  readonly #rowColumn: string;
 
-  /** @throws UsageError if the machine has no such table. */
-  constructor(file: ImportFile, target: ImportTarget, { key = COLUMN.key, rowKey = COLUMN.row }: KeyColumns) {
-    const { field, machine } = file;
-    const schemas = parseStateTypes(target.state);
+  /** @throws UsageError if the types have no such table. */
+  constructor(
+    file: ImportFile,
+    { field, keyColumn = COLUMN.key, machine }: Receiver,
+    target: Target,
+    state: StateTypes,
+  ) {
+    const schemas = parseStateTypes(state);
     const layout = field === undefined ? Layout.ofFields(schemas) : Layout.ofRows(schemas, field);
     if (!layout) throw new UsageError(`${machine} has no table or Map ${field}; name another with --into`);
     this.#file = file;
+    this.#field = field;
     this.#target = target;
     this.#layout = layout;
-    this.#keyColumn = key;
-    this.#rowColumn = rowKey;
+    this.#keyColumn = keyColumn;
   }
 
-  /** Throws an error that names the column. */
-  read(given: Cells): CheckedRow {
-    const { field } = this.#file;
-    const { hasKeys, state } = this.#target;
-    const key = hasKeys ? this.#readKey(given[this.#keyColumn]) : '';
-    const value = this.#layout.read(this.#selectValueCells(given));
-    const owner = given[COLUMN.owner] ?? undefined;
-    if (owner !== undefined && typeof owner !== 'string') throw new Error(`${COLUMN.owner}: must be a text`);
+  /** Throws an error that names the column. Does not check the types. */
+  read({ cells, length, place }: Row): Item<ImportedFields | ImportedRows> {
+    const field = this.#field;
+    const target = this.#target;
+    const key = target.hasKeys ? this.#readKey(cells) : '';
+    const value = this.#layout.read(this.#selectValueCells(cells));
+    const owner = readText(cells, COLUMN.owner);
     const data: ImportedData =
       field === undefined
         ? { kind: 'fields', fields: value as Cells, owner }
-        : { kind: 'rows', field, rows: [[this.#readRowKey(given), value]], owner };
-    checkImportedData(state, data);
-    return { key, data, origin: this.#findOrigin(given[COLUMN.key], owner) };
+        : { kind: 'rows', field, rows: [[this.#readRowKey(cells), value]], owner };
+    return { place, length, target, key, data, origin: this.#findOrigin(cells, owner) };
   }
 
-  #findOrigin(key: unknown, owner: string | undefined): ImportOrigin | undefined {
-    const { dumpedMs, table } = this.#file;
-    if (!table || dumpedMs === undefined) return undefined;
-    return { dumpedMs, machine: table.machine, key: typeof key === 'string' ? key : '', owner };
+  #findOrigin(cells: Cells, owner: string | undefined): ImportOrigin | undefined {
+    if (!this.#file.dumped) return undefined;
+    const { manifest, table } = this.#file.dumped;
+    return {
+      dumpedMs: manifest.timeMs,
+      machine: table.machine,
+      key: readText(cells, COLUMN.key) ?? '',
+      owner,
+    };
   }
 
-  #readKey(cell: unknown): string {
-    if (cell === undefined)
+  #readKey(cells: Cells): string {
+    const key = readText(cells, this.#keyColumn);
+    if (key === undefined)
       throw new Error(`${this.#keyColumn}: is missing; name the column with the key of the entity in --key`);
-    const key = typeof cell === 'number' && Number.isSafeInteger(cell) ? String(cell) : cell;
     checkEntityKey(this.#keyColumn, key);
     return key;
   }
 
   #readRowKey(cells: Cells): unknown {
-    const column = this.#rowColumn;
+    const { row } = COLUMN;
     const type = this.#layout.rowKey!;
-    if (cells[column] === undefined)
-      throw new Error(`${column}: is missing; name the column with the key of the row in --row-key`);
-    return readCell(column, this.#toJson(cells[column], type), type);
+    if (cells[row] === undefined)
+      throw new Error(`${row}: is missing; name the key of the row in --sql, as in: select id as ${row}`);
+    return readCell(row, this.#adapt(row, cells[row], type), type);
   }
 
   /** A column with a key is also stored, if the class has a field of its name. */
@@ -168,32 +276,32 @@ export class RowReader {
       COLUMN.group,
       COLUMN.owner,
       this.#target.hasKeys && this.#keyColumn,
-      rowKey && this.#rowColumn,
+      rowKey && COLUMN.row,
     ];
     const own = Object.entries(cells).filter(
       ([column]) => columns.has(column) || !addressColumns.includes(column),
     );
-    return Object.fromEntries(own.map(([column, cell]) => [column, this.#toJson(cell, columns.get(column))]));
+    return Object.fromEntries(
+      own.map(([column, cell]) => [column, this.#adapt(column, cell, columns.get(column))]),
+    );
   }
 
-  /** Returns a cell of CSV as JSON Lines would have it. */
-  #toJson(cell: unknown, declared: Layout['rowKey']): unknown {
-    if (!isCsv(this.#file.path)) return cell;
-    const type = declared ? getColumnType(declared) : 'json';
-    // Spreadsheets write an empty text without quotes.
-    if (typeof cell !== 'string') return type === 'string' && declared?.kinds.size === 1 ? '' : null;
-    if (type === 'boolean' && /^(?:t|true|1|f|false|0)$/i.test(cell)) return /^[t1]/i.test(cell);
-    // Such an integer stays a text, which a field for numbers refuses.
-    const wouldBeRounded = /^-?\d{16,}$/.test(cell) && String(Number(cell)) !== cell;
-    return (type === 'number' || type === 'json') && !wouldBeRounded ? tryParseJson(cell) : cell;
+  /** Returns a cell as a dump would have it. */
+  #adapt(column: string, cell: unknown, type: DeclaredType = UNDECLARED): unknown {
+    const { format } = this.#file;
+    if (format === 'dump') return cell;
+    try {
+      return format === 'csv' ? adaptCsvCell(cell, type) : adaptValue(cell, type);
+    } catch (cause) {
+      throw new Error(`${column}: ${getErrorMessageWithoutCode(cause)}`, { cause });
+    }
   }
 }
 
-/** Returns the text itself if it is not JSON. */
-function tryParseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
+function readText(cells: Cells, column: string): string | undefined {
+  const cell = cells[column] ?? undefined;
+  if (cell === undefined || typeof cell === 'string') return cell;
+  const digits = findDigits(cell) ?? '';
+  if (/^-?\d+$/.test(digits)) return digits;
+  throw new Error(`${column}: must be a text or a whole number`);
 }

@@ -1,32 +1,39 @@
-/** Reads each file twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
+/** Reads each source twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
-import { DEFAULT_GROUP, type ImportStatus, toJson } from 'decoraft/internal/protocol';
-import { COLUMN, encodeImportedData, type ImportDestination } from 'decoraft/internal/replay';
-import { stat } from 'node:fs/promises';
-import { basename, relative } from 'node:path';
+import { type ImportedPart, toJson } from 'decoraft/internal/protocol';
+import {
+  encodeImportedData,
+  type ImportDestination,
+  TIMERS_TABLE,
+  toActivatedOperations,
+} from 'decoraft/internal/replay';
+import { basename } from 'node:path';
 import type { Invocation } from '../history/history-command.js';
-import { type CheckedRow, type ImportFile, type KeyColumns, readRows, RowReader } from './import-file.js';
+import { formatNumber } from '../output.js';
+import type { Item, Pass, Source, Target } from './import-file.js';
 
 const MAX_PROBLEMS = 20;
 /** Bounds the memory. A later key that occurs twice counts as existing data when it is stored. */
 const MAX_COMPARED_KEYS = 1_000_000;
 /** The rows that are sent together. Two such windows are in flight. */
 const WINDOW_ROWS = 500;
-const WINDOW_BYTES = 2 ** 20;
+const WINDOW_LENGTH = 2 ** 20;
 /** Errors with these codes concern one row. Any other ends the import. */
 const ROW_ERRORS: readonly unknown[] = ['AlreadyExists', 'InvalidArgument', 'CommandRejected', 'Internal'];
 
-export interface ImporterFlags extends KeyColumns {
+const OUTCOMES = ['created', 'replaced', 'unchanged', 'kept', 'erased since the dump'] as const;
+
+export interface ImporterFlags {
   readonly group?: string;
   readonly overwrite?: true;
   readonly skipExisting?: true;
 }
 
-export type Counts = Record<ImportStatus | 'erased since the dump', number>;
+type Outcome = (typeof OUTCOMES)[number] | 'failed';
 
-interface Row extends CheckedRow {
-  readonly line: number;
-  readonly group: string;
+interface Reply {
+  readonly item: Item;
+  readonly outcome: Outcome;
 }
 
 export class Importer {
@@ -34,138 +41,206 @@ export class Importer {
   readonly problems: string[] = [];
   readonly #invocation: Invocation<ImporterFlags>;
   readonly #destination: ImportDestination;
-  /** By path and group. */
-  readonly #readers = new Map<string, RowReader>();
+  readonly #loadProgram: Pass['loadProgram'];
+  /** By group and machine. */
+  readonly #targets = new Map<string, Target>();
+  /** The machines for which a file has only rows, and their instances that have kept other fields. */
+  readonly #keptKeys = new Map<Target, Set<string>>();
+  /** The numbers of rows since the last report, by table. */
+  readonly #counts = new Map<string, Map<Outcome, number>>();
+  /** The outcomes of the earlier parts of the current instance. */
+  readonly #partOutcomes = new Set<Outcome>();
 
-  constructor(invocation: Invocation<ImporterFlags>, destination: ImportDestination) {
+  constructor(
+    invocation: Invocation<ImporterFlags>,
+    destination: ImportDestination,
+    loadProgram: Pass['loadProgram'],
+  ) {
+    this.#loadProgram = loadProgram;
     this.#invocation = invocation;
     this.#destination = destination;
   }
 
-  async check(file: ImportFile): Promise<void> {
-    const firstLines = new Map<string, number>();
-    for await (const window of this.#readWindows(file, 'checking')) {
-      // A dump has each key once.
-      for (const { data, group, key, line } of file.table ? [] : window) {
-        const id = toJson([group, key, data.kind === 'rows' && data.rows[0]![0]]);
-        const first = firstLines.get(id);
-        if (first !== undefined)
-          this.#addProblem(file, line, `has the same key as line ${first}; remove one, or check --key`);
-        else if (firstLines.size < MAX_COMPARED_KEYS) firstLines.set(id, line);
-      }
+  async check(source: Source): Promise<void> {
+    const firstPlaces = new Map<string, string>();
+    for await (const { data, key, place, target } of source.read(this.#createPass('checking'))) {
+      if (data.kind === 'part' && data.link !== undefined) continue;
+      if (data.kind === 'rows' && !this.#keptKeys.has(target)) this.#keptKeys.set(target, new Set());
+      const id = toJson([target.group, key, data.kind === 'rows' && data.rows[0]![0]]);
+      const first = firstPlaces.get(id);
+      if (first !== undefined)
+        this.#addProblem(place, `has the same key as ${first}; remove one, or choose another key`);
+      else if (firstPlaces.size < MAX_COMPARED_KEYS) firstPlaces.set(id, place);
     }
   }
 
-  async store(file: ImportFile): Promise<Counts> {
-    const counts = { created: 0, replaced: 0, unchanged: 0, kept: 0, 'erased since the dump': 0 };
-    let previous: Promise<unknown> | undefined;
-    for await (const window of this.#readWindows(file, 'importing')) {
-      const sending = Promise.all(joinRows(window).map((rows) => this.#send(file, rows, counts)));
+  /** Returns a line with the numbers of rows for each table. */
+  async store(source: Source): Promise<readonly string[]> {
+    const lines = await this.#storeAll(source.read(this.#createPass('importing')));
+    return lines.length > 0 ? lines : [`${toTableName(source.machine, source.field)}: no rows`];
+  }
+
+  /** Must follow all other data: an overdue timer fires at once, and its messages would create their receivers. */
+  storeTimers(sources: readonly Source[]): Promise<readonly string[]> {
+    return this.#storeAll(sources.flatMap(({ timers = [] }) => timers));
+  }
+
+  #createPass(step: string): Pass {
+    const { options, showProgress, signal } = this.#invocation;
+    return {
+      open: (group, machine) => this.#open(options.group ?? group, machine),
+      loadProgram: this.#loadProgram,
+      attempt: (place, work) => {
+        try {
+          return work();
+        } catch (thrown) {
+          this.#addProblem(place, getErrorMessageWithoutCode(thrown));
+          return undefined;
+        }
+      },
+      isStopped: () => {
+        signal.throwIfAborted();
+        return this.problems.length >= MAX_PROBLEMS;
+      },
+      showProgress: (path, done, total) => showProgress({ step, group: basename(path), done, total }),
+    };
+  }
+
+  async #open(group: string, machine: string): Promise<Target> {
+    const id = `${group} ${machine}`;
+    if (!this.#targets.has(id)) {
+      const { definition, hasKeys } = await this.#destination.begin(group, machine);
+      this.#targets.set(id, { group, hasKeys, table: toActivatedOperations(definition) });
+    }
+    return this.#targets.get(id)!;
+  }
+
+  async #storeAll(items: AsyncIterable<Item> | Iterable<Item>): Promise<readonly string[]> {
+    let previous: Promise<readonly (readonly Reply[])[]> = Promise.resolve([]);
+    this.#counts.clear();
+    for await (const window of toWindows(items)) {
+      // A reader that has stopped may have cut its last instance short.
+      if (this.problems.length >= MAX_PROBLEMS) break;
+      const sending = Promise.all(joinRows(window).map((joined) => this.#send(joined)));
       // It may fail before the next round awaits it.
       sending.catch(() => undefined);
-      await previous;
+      for (const reply of (await previous).flat()) this.#record(reply);
       await this.#destination.drain?.();
       previous = sending;
     }
-    await previous;
-    return counts;
+    for (const reply of (await previous).flat()) this.#record(reply);
+    return Array.from(this.#counts, ([table, counts]) => {
+      const parts = OUTCOMES.filter((each) => counts.get(each)).map(
+        (each) => `${formatNumber(counts.get(each)!)} ${each}`,
+      );
+      return `${table}: ${parts.join(', ') || 'no rows'}`;
+    });
   }
 
-  /** Yields the valid rows, and notes the problems of the others. */
-  async *#readWindows(file: ImportFile, step: string): AsyncGenerator<readonly Row[]> {
-    const { options, showProgress, signal } = this.#invocation;
-    const { size: total } = await stat(file.path);
-    let window: Row[] = [];
-    let windowStart = 0;
-    let readBytes = 0;
-    for await (const { line, readCells } of readRows(file, (bytes) => (readBytes = bytes))) {
-      if (this.problems.length >= MAX_PROBLEMS) return;
-      const cells = this.#attempt(file, line, readCells);
-      if (!cells) continue;
-      const group = options.group ?? (cells[COLUMN.group] as string | undefined) ?? DEFAULT_GROUP;
-      const reader = await this.#open(file, group);
-      const row = this.#attempt(file, line, () => reader.read(cells));
-      if (row) window.push({ line, group, ...row });
-      if (window.length < WINDOW_ROWS && readBytes - windowStart < WINDOW_BYTES) continue;
-      signal.throwIfAborted();
-      showProgress({ step, group: basename(file.path), done: readBytes, total });
-      yield window;
-      window = [];
-      windowStart = readBytes;
-    }
-    yield window;
-  }
-
-  async #open(file: ImportFile, group: string): Promise<RowReader> {
-    const id = `${group} ${file.path}`;
-    if (!this.#readers.has(id)) {
-      const target = await this.#destination.begin(group, file.machine);
-      this.#readers.set(id, new RowReader(file, target, this.#invocation.options));
-    }
-    return this.#readers.get(id)!;
-  }
-
-  /** Sends rows of one instance as one command. */
-  async #send(file: ImportFile, rows: readonly Row[], counts: Counts): Promise<void> {
-    const { overwrite: overwrites = false, skipExisting } = this.#invocation.options;
-    const { data, group, key, line, origin } = rows[0]!;
+  /** Sends items of one instance as one command. */
+  async #send(items: readonly Item[]): Promise<readonly Reply[]> {
+    const { data, key, origin, place, target } = items[0]!;
+    const replyAll = (outcome: Outcome): readonly Reply[] => items.map((item) => ({ item, outcome }));
+    if (data.kind === 'rows' && this.#keptKeys.get(target)?.has(key)) return replyAll('kept');
     const joined =
-      data.kind === 'rows' ? { ...data, rows: rows.flatMap((row) => (row.data as typeof data).rows) } : data;
+      data.kind === 'rows'
+        ? { ...data, rows: items.flatMap((item) => (item.data as typeof data).rows) }
+        : data;
     try {
       const result = await this.#destination.store({
-        group,
-        machine: file.machine,
+        group: target.group,
+        machine: target.table.name,
         key,
         data: encodeImportedData(joined),
-        overwrites,
+        overwrites: this.#invocation.options.overwrite ?? false,
         origin,
+        version: target.table.activated.version,
       });
-      if (result === 'erased') {
-        counts['erased since the dump'] += rows.length;
-        return;
-      }
-      for (const [at, status] of result.entries()) {
-        counts[status] += 1;
-        if (status === 'kept' && !skipExisting)
-          this.#addProblem(file, rows[at]!.line, describeConflict(file, rows[at]!));
-      }
+      if (result === 'erased') return replyAll('erased since the dump');
+      return result.map((outcome, at) => ({ item: items[at]!, outcome }));
     } catch (thrown) {
       // A dry run may throw the errors of another copy of Decoraft.
       if (!ROW_ERRORS.includes(Object(thrown).code)) throw thrown;
-      if (rows.length === 1) return this.#addProblem(file, line, getErrorMessageWithoutCode(thrown));
       // The command has changed nothing. Single rows show which one is to blame.
-      await Promise.all(rows.map((row) => this.#send(file, [row], counts)));
+      if (items.length > 1) return (await Promise.all(items.map((item) => this.#send([item])))).flat();
+      this.#addProblem(place, getErrorMessageWithoutCode(thrown));
+      return replyAll('failed');
     }
   }
 
-  #attempt<Result>(file: ImportFile, line: number, work: () => Result): Result | undefined {
-    try {
-      return work();
-    } catch (thrown) {
-      this.#addProblem(file, line, getErrorMessageWithoutCode(thrown));
-      return undefined;
-    }
+  /** Must receive the replies to parts in their order. */
+  #record({ item, outcome }: Reply): void {
+    const { data, target } = item;
+    if (data.kind !== 'part') return this.#recordWhole(item, outcome);
+    if (data.timers.length > 0) return this.#count(TIMERS_TABLE, outcome, data.timers.length);
+    this.#partOutcomes.add(outcome);
+    if (!data.sizes) return;
+    const whole = combineOutcomes(this.#partOutcomes, outcome);
+    this.#partOutcomes.clear();
+    this.#recordWhole(item, whole);
+    for (const [field, size] of data.sizes) this.#count(toTableName(target.table.name, field), whole, size);
   }
 
-  #addProblem({ path }: ImportFile, line: number, problem: string): void {
-    if (this.problems.length < MAX_PROBLEMS)
-      this.problems.push(`${relative(this.#invocation.terminal.cwd, path)}:${line}: ${problem}`);
+  #recordWhole({ data, key, place, target }: Item, outcome: Outcome): void {
+    const { name } = target.table;
+    const field = data.kind === 'rows' ? data.field : undefined;
+    this.#count(toTableName(name, field), outcome, 1);
+    if (outcome !== 'kept') return;
+    if (field === undefined) this.#keptKeys.get(target)?.add(key);
+    if (this.#invocation.options.skipExisting) return;
+    const instance = key === '' ? name : `${name}[${JSON.stringify(key)}]`;
+    const subject = field === undefined ? instance : `this row of ${instance}.${field}`;
+    this.#addProblem(place, `${subject} already exists with other data; add --overwrite or --skip-existing`);
+  }
+
+  #count(table: string, outcome: Outcome, count: number): void {
+    const counts = this.#counts.get(table) ?? new Map<Outcome, number>();
+    this.#counts.set(table, counts.set(outcome, (counts.get(outcome) ?? 0) + count));
+  }
+
+  #addProblem(place: string, problem: string): void {
+    if (this.problems.length < MAX_PROBLEMS) this.problems.push(`${place}: ${problem}`);
   }
 }
 
-/** Returns the rows of each command. The rows of one table share a command if they have the same origin. */
-function joinRows(window: readonly Row[]): readonly (readonly Row[])[] {
-  const commands = new Map<unknown, Row[]>();
-  for (const row of window) {
-    const id = row.data.kind === 'rows' ? JSON.stringify([row.group, row.key, row.origin?.key]) : row;
+const toTableName = (machine: string, field: string | undefined): string =>
+  field === undefined ? machine : `${machine}.${field}`;
+
+/** Returns the outcome of an instance. Its last part is only stored after all others, perhaps those of an earlier run. */
+function combineOutcomes(all: ReadonlySet<Outcome>, last: Outcome): Outcome {
+  if (all.has('failed')) return 'failed';
+  if (last === 'created' && all.has('replaced')) return 'replaced';
+  return last === 'unchanged' && all.has('kept') ? 'kept' : last;
+}
+
+async function* toWindows(items: AsyncIterable<Item> | Iterable<Item>): AsyncGenerator<readonly Item[]> {
+  let window: Item[] = [];
+  let size = 0;
+  let length = 0;
+  for await (const item of items) {
+    window.push(item);
+    size += item.data.kind === 'part' ? countRows(item.data) : 1;
+    length += item.length;
+    if (size < WINDOW_ROWS && length < WINDOW_LENGTH) continue;
+    yield window;
+    window = [];
+    size = 0;
+    length = 0;
+  }
+  yield window;
+}
+
+const countRows = ({ tables, timers }: ImportedPart): number =>
+  tables.reduce((sum, { rows }) => sum + rows.length, 1 + timers.length);
+
+/** Returns the items of each command. The rows of one table share a command if they have the same origin. */
+function joinRows(window: readonly Item[]): readonly (readonly Item[])[] {
+  const commands = new Map<unknown, Item[]>();
+  for (const item of window) {
+    const id =
+      item.data.kind === 'rows' ? JSON.stringify([item.target.group, item.key, item.origin?.key]) : item;
     if (!commands.has(id)) commands.set(id, []);
-    commands.get(id)!.push(row);
+    commands.get(id)!.push(item);
   }
   return [...commands.values()];
-}
-
-function describeConflict({ field, machine }: ImportFile, { key }: Row): string {
-  const instance = key === '' ? machine : `${machine}[${JSON.stringify(key)}]`;
-  const subject = field === undefined ? instance : `this row of ${instance}.${field}`;
-  return `${subject} already exists with other data; add --overwrite or --skip-existing`;
 }

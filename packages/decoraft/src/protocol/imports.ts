@@ -2,9 +2,11 @@
  * The calls of `decoraft import`. Like those in `operator-calls.ts`, they are commands of a machine that has no state.
  * Everything in this file is part of the log's format.
  */
-import { machineId } from './ids.js';
+import type { LoggedPrincipal } from '../base/index.js';
+import { machineId, type TimerId } from './ids.js';
 import { declare } from './operator-calls.js';
-import type { Schema, StateTypes } from './schema.js';
+import type { MachineDefinition } from './group-settings.js';
+import type { Schema } from './schema.js';
 
 export const IMPORT_NAME = 'decoraft.import';
 export const IMPORT_MACHINE = /* @__PURE__ */ machineId(IMPORT_NAME);
@@ -32,6 +34,8 @@ export const IMPORT_DATA = /* @__PURE__ */ declare('store', {
   overwrites: { kind: 'boolean' },
   /** An {@link ImportOrigin}, if the data comes from a dump. */
   origin: { kind: 'union', options: [ORIGIN, { kind: 'void' }] },
+  /** The version of the machine that the data is meant for, if it matters. An upgrade may overtake an import. */
+  version: { kind: 'union', options: [{ kind: 'number' }, { kind: 'void' }] },
 });
 
 /**
@@ -42,7 +46,7 @@ export const SKIP_ERASED = /* @__PURE__ */ declare('skipErased', { machine: { ki
 
 export interface ImportTarget {
   readonly hasKeys: boolean;
-  readonly state: StateTypes;
+  readonly definition: MachineDefinition;
 }
 
 /** The instance that had the data. An import may store it in another machine, or under another key. */
@@ -71,10 +75,41 @@ export interface ImportedRows {
   readonly owner?: string | undefined;
 }
 
-export type ImportedData = ImportedFields | ImportedRows;
+/**
+ * A part of a whole instance from a dump. Its fields, rows and timers only make sense together, so an import stores all
+ * of them or none. Most instances fit into one part. The parts of the others form a chain, and the instance remembers
+ * the link that it awaits. So a repeated import completes its own instances, and adds nothing to any other.
+ */
+export interface ImportedPart {
+  readonly kind: 'part';
+  /** The {@link next} of the previous part. The first part has none. */
+  readonly link?: string | undefined;
+  /** A hash of all parts so far. The last part has none. */
+  readonly next?: string | undefined;
+  /** Only the first part has fields and an owner. */
+  readonly fields: ImportedFields['fields'];
+  readonly owner?: string | undefined;
+  /** The first part lists all tables, also those for which it has no rows. */
+  readonly tables: readonly Pick<ImportedRows, 'field' | 'rows'>[];
+  /** The number of rows of each table in all parts. Set in the last part before the timers. */
+  readonly sizes?: ReadonlyMap<string, number> | undefined;
+  readonly timers: readonly ImportedTimer[];
+}
+
+export interface ImportedTimer {
+  /** Stays the same, because fields and rows may store it. */
+  readonly id: TimerId;
+  readonly dueMs: number;
+  readonly command: string;
+  /** Without the key of an entity. */
+  readonly args: readonly unknown[];
+  readonly principal?: LoggedPrincipal | undefined;
+}
+
+export type ImportedData = ImportedFields | ImportedRows | ImportedPart;
 
 /** `unchanged`: equal data was stored already. `kept`: other data was stored, and has stayed. */
 export type ImportStatus = 'created' | 'replaced' | 'unchanged' | 'kept';
 
-/** One status for fields, or one for each row. `erased`: nothing was stored, because of an erasure since the dump. */
+/** One status for each of {@link ImportedRows}, or else one. `erased`: an erasure since the dump forbids the data. */
 export type ImportResult = readonly ImportStatus[] | 'erased';

@@ -1,6 +1,7 @@
 import { CorrectedReplay, type CorrectedReplayOptions } from './corrected-replay.js';
 import { ClusterCopy, type CopyOptions } from './dump/cluster-copy.js';
 import { dump, type DumpOptions, type DumpResult } from './dump/dump.js';
+import { ImportMigration, type MigrationOptions } from './dump/migration.js';
 import { ImportRehearsal } from './dump/rehearsal.js';
 import { findMachines, type NodeMachines } from './machines.js';
 import { Replay, type ReplayOptions } from './replay.js';
@@ -17,6 +18,7 @@ export interface Program {
   restore(options: RestoreOptions): Promise<RestoreResult>;
   dump(options: DumpOptions): Promise<DumpResult>;
   openImportRehearsal(options: CopyOptions): Promise<ImportRehearsal>;
+  openImportMigration(options: MigrationOptions): ImportMigration;
 }
 
 export function toProgram({ groups, machines, membership, placement }: NodeMachines): Program {
@@ -27,6 +29,7 @@ export function toProgram({ groups, machines, membership, placement }: NodeMachi
     restore: (options) => restoreBackup({ ...options, ...node }),
     dump: (options) => dump(node, options),
     openImportRehearsal: async (options) => new ImportRehearsal(await ClusterCopy.open(node, options)),
+    openImportMigration: (options) => new ImportMigration(node, options),
   };
 }
 

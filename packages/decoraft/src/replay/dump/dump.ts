@@ -8,6 +8,7 @@
  * - This file visits its machines, timers and messages.
  * - `tables.ts` collects their lines, `layout.ts` spreads a value over columns, and `values.ts` converts it to JSON.
  * - `rehearsal.ts` is the dry run of an import, on such a copy.
+ * - `migration.ts` converts the data of an older version, for an import.
  *
  * The command line owns the files, and SQL.
  */
@@ -16,6 +17,7 @@ import {
   type Call,
   DEFAULT_GROUP,
   findRowsSchema,
+  type ImportedTimer,
   isChildGroup,
   isWorkflow,
   type MachineId,
@@ -51,10 +53,14 @@ const ROWS_PER_PAGE = 1_000;
 const MAX_UNWRITTEN_LENGTH = 2 ** 20;
 const MAX_UNWRITTEN_STEPS = 1_000;
 const MAX_WARNINGS = 20;
+const MAX_DATE_MS = 8.64e15;
 
 const toLayout = (type: string): Layout => new Layout(new DeclaredType([parseSchema(type)]));
 const CALL = 'machine: string; key?: string; command: string; args: unknown[]';
-const TIMERS = toLayout(`{ ${CALL}; due: Date }`);
+export const TIMERS_TABLE = '_timers';
+export const TIMERS = toLayout(
+  `{ ${CALL}; due: Date; id: number; principal?: { id: string; roles: string[] } }`,
+);
 const MESSAGES = toLayout(`{ ${CALL}; state: string; sender: string; sent: Date; error?: string }`);
 const RUNS = toLayout(
   '{ state?: string; started?: Date; ended?: Date; args?: unknown[]; status?: unknown; steps?: unknown[]; signals?: unknown[]; fields: unknown }',
@@ -100,7 +106,10 @@ class Dumper {
   readonly #options: DumpOptions;
   readonly #tables = new DumpTables();
   readonly #selected = new Set<DumpTable>();
-  readonly #timers: DumpTable | undefined;
+  readonly #timers: DumpTable;
+  /** Otherwise, the dump only has the timers of {@link #selectedMachines}, which an import of these needs. */
+  readonly #hasAllTimers: boolean;
+  readonly #selectedMachines = new Set<MachineId>();
   readonly #messages: DumpTable | undefined;
   readonly #warnings: string[] = [];
   /** The operations of the machines in the current group. */
@@ -109,16 +118,13 @@ class Dumper {
   #visitedCount = 0;
 
   constructor(copy: ClusterCopy, options: DumpOptions) {
-    const own = {
-      className: '',
-      types: '',
-      hasKeys: false,
-      importObstacle: 'only a restore brings pending work back',
-    };
+    const importObstacle = 'only a restore brings messages back';
     this.#copy = copy;
     this.#options = options;
-    this.#timers = this.#open({ ...own, machine: '_timers', layout: TIMERS });
-    this.#messages = this.#open({ ...own, machine: '_messages', layout: MESSAGES });
+    this.#timers = this.#tables.open({ machine: TIMERS_TABLE, hasKeys: false, layout: TIMERS });
+    this.#hasAllTimers = options.selects(this.#timers.description);
+    if (this.#hasAllTimers) this.#selected.add(this.#timers);
+    this.#messages = this.#open({ machine: '_messages', hasKeys: false, layout: MESSAGES, importObstacle });
   }
 
   async run(): Promise<DumpResult> {
@@ -161,8 +167,14 @@ class Dumper {
     }
     for (const { machine, waiting } of timers.all())
       for (const timer of waiting) this.#addTimer({ group }, { ...timer, machine });
-    for (const { id, message } of listLetters(replica))
-      this.#addMessage(group, message, messages.state.deadLetters.get(id)?.error?.message);
+    for (const { id, message } of listLetters(replica)) {
+      const { key, timeMs: dueMs, timer } = message;
+      const error = messages.state.deadLetters.get(id)?.error?.message;
+      // A timer that is due may still wait in a mailbox.
+      if (timer !== undefined && error === undefined)
+        this.#addTimer({ group, key }, { ...message, id: timer, dueMs });
+      else this.#addMessage(group, message, error);
+    }
   }
 
   #warnOfMissingGroups(replica: Replica): void {
@@ -180,12 +192,14 @@ class Dumper {
       machine: name,
       className: table.machine,
       hasKeys: entityOptions !== undefined,
-      types: JSON.stringify(table.state ?? null),
+      version: machine.version,
+      state: table.state,
       importObstacle: findWriteObstacle(machine),
     };
     const maps = listGrowingMaps(machine);
     const ofFields = schemas ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);
     const fields = this.#open({ ...request, layout: isWorkflow(table) ? RUNS : ofFields });
+    if (fields) this.#selectedMachines.add(machine.id);
     const rows = [...machine.tables, ...maps].map((field) => {
       const layout = (schemas && Layout.ofRows(schemas, field)) ?? new Layout(UNDECLARED, UNDECLARED);
       return [field, this.#open({ ...request, field, layout })] as const;
@@ -202,7 +216,8 @@ class Dumper {
 
   async #visitMachine(visited: Visited): Promise<void> {
     const { fields, machine, replica, rows } = visited;
-    const tables = [fields, ...rows.values(), this.#timers].filter((table) => table !== undefined);
+    const timers = this.#takesTimers(machine.id) ? this.#timers : undefined;
+    const tables = [fields, ...rows.values(), timers].filter((table) => table !== undefined);
     const total = replica.machines.getInstances(machine.id).keys?.count ?? 1;
     const steps = this.#visitInstances(visited);
     const advance = (): boolean => {
@@ -295,10 +310,22 @@ class Dumper {
     }
   }
 
-  #addTimer({ group, key }: RowAddress, timer: Call & { readonly dueMs: number }): void {
-    this.#timers?.add(
+  #takesTimers(machine: MachineId): boolean {
+    return this.#hasAllTimers || this.#selectedMachines.has(machine);
+  }
+
+  #addTimer(
+    { group, key }: RowAddress,
+    timer: Call & Pick<ImportedTimer, 'dueMs' | 'id' | 'principal'>,
+  ): void {
+    const { dueMs, id, machine, principal } = timer;
+    if (!this.#takesTimers(machine)) return;
+    // A Date has whole milliseconds, and a timer must not fire early.
+    const due = new Date(Math.min(Math.ceil(dueMs), MAX_DATE_MS));
+    this.#selected.add(this.#timers);
+    this.#timers.add(
       { group },
-      { ...this.#describeCall(timer, key), due: new Date(timer.dueMs) },
+      { ...this.#describeCall(timer, key), due, id, principal },
       this.#createWriter(),
     );
   }
@@ -343,7 +370,7 @@ class Dumper {
  * Returns the Maps in which a single machine collects its data. Each becomes a table. A Map with initial entries or
  * with objects as keys does not, because an import of rows could not restore it exactly.
  */
-function listGrowingMaps({ entityOptions, initial, table }: RegisteredMachine): readonly string[] {
+export function listGrowingMaps({ entityOptions, initial, table }: RegisteredMachine): readonly string[] {
   if (entityOptions || !table.state) return [];
   const schemas = parseStateTypes(table.state);
   return Object.entries(decodeState(initial) as object).flatMap(([field, value]) => {

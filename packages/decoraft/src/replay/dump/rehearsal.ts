@@ -23,6 +23,7 @@ export interface ImportRequest {
   readonly data: string;
   readonly overwrites: boolean;
   readonly origin: ImportOrigin | undefined;
+  readonly version: number;
 }
 
 /** Receives an import. The requests for one key take effect in the order of their calls. */
@@ -61,7 +62,15 @@ export class ImportRehearsal implements ImportDestination {
     return run(parts[0]!.replica, BEGIN_IMPORT, [name]) as ImportTarget;
   }
 
-  async store({ data, group, key, machine, origin, overwrites }: ImportRequest): Promise<ImportResult> {
+  async store({
+    data,
+    group,
+    key,
+    machine,
+    origin,
+    overwrites,
+    version,
+  }: ImportRequest): Promise<ImportResult> {
     const holder = this.#parts
       .get(group)!
       .find(
@@ -74,6 +83,7 @@ export class ImportRehearsal implements ImportDestination {
       new Secret(data),
       overwrites,
       origin,
+      version,
     ]) as ImportResult;
   }
 

@@ -1,6 +1,6 @@
 /** The tables of a dump: their names, their columns, and the lines that wait to be written. */
 import { DecoraftError } from '../../base/index.js';
-import { DEFAULT_GROUP } from '../../protocol/index.js';
+import { DEFAULT_GROUP, type StateTypes } from '../../protocol/index.js';
 import { type Cells, COLUMN, type ColumnType, getColumnType, type Layout } from './layout.js';
 import type { JsonWriter } from './values.js';
 
@@ -10,6 +10,10 @@ export interface TableSource {
   readonly machine: string;
   /** Set for the rows of a table or the entries of a Map. */
   readonly field?: string | undefined;
+  /** The class that has written the rows. A dump of 1.0.0-rc.3 lacks these three. */
+  readonly className?: string | undefined;
+  readonly version?: number | undefined;
+  readonly state?: StateTypes | undefined;
   /** The reason why an import leaves this table out. */
   readonly importObstacle?: string | undefined;
 }
@@ -102,11 +106,8 @@ export function isMissing(json: unknown): boolean {
 }
 
 export interface TableRequest extends TableSource {
-  readonly className: string;
   readonly hasKeys: boolean;
   readonly layout: Layout;
-  /** Differs if the layout does. */
-  readonly types: string;
 }
 
 /** Machines of the same name and class share their tables, in all groups and parts. */
@@ -117,16 +118,17 @@ export class DumpTables {
     return Array.from(this.#tables.values(), ({ table }) => table);
   }
 
-  /** @throws DecoraftError `Unavailable` if another group has other types. */
-  open({ className, hasKeys, layout, types, ...source }: TableRequest): DumpTable {
-    const id = JSON.stringify([source.machine, source.field, className]);
+  /** @throws DecoraftError `Unavailable` if another group has another version or other types. */
+  open({ hasKeys, layout, ...source }: TableRequest): DumpTable {
+    const id = JSON.stringify([source.machine, source.field, source.className]);
+    const types = JSON.stringify([source.version, source.state]);
     const known = this.#tables.get(id) ?? {
       table: new DumpTable(this.#chooseName(source), source, layout, hasKeys),
       types,
     };
     this.#tables.set(id, known);
     if (known.types === types) return known.table;
-    const problem = `the groups run releases of ${source.machine} with different fields`;
+    const problem = `the groups run releases of ${source.machine} with different fields or versions`;
     throw new DecoraftError('Unavailable', `${problem}; retry after their upgrade, or choose another moment`);
   }
 

@@ -180,9 +180,6 @@ export function readJson(given: unknown, type: DeclaredType, depth = 0): unknown
   if (typeof json === 'string') return readText(json, kind);
   if (json === null && kind === 'date') return new Date(NaN);
   if (json === null) return kind === 'undefined' ? undefined : null;
-  // Other programs write a bigint as a number. A larger one has already lost digits.
-  if (Number.isSafeInteger(json) && !tag && type.kinds.has('bigint') && !type.kinds.has('number'))
-    return BigInt(json as number);
   if (typeof json !== 'object' || Array.isArray(json) !== ARRAY_KINDS.includes(kind)) return json;
   if (kind === 'map' && !(json as unknown[]).every((entry) => Array.isArray(entry) && entry.length === 2))
     return json;
@@ -201,10 +198,6 @@ function readText(text: string, kind: string): unknown {
   if (kind === 'secret') return new Secret(text);
   if (kind === 'number' && (text === 'NaN' || text === '-0')) return Number(text);
   if (kind === 'encoded') return decodeState(Buffer.from(text, 'base64'));
-  // PostgreSQL writes bytes as `\x01ff`, and times as `2026-03-01 14:30:00+01`.
-  if (kind === 'bytes' && /^\\x[\da-f]*$/.test(text) && text.length % 2 === 0)
-    return new Uint8Array(Buffer.from(text.slice(2), 'hex'));
-  if (kind === 'date') return fromText(text.replace(' ', 'T').replace(/T.*[+-]\d\d$/, '$&:00'), kind);
   const Memory = MEMORY_CLASSES.find(({ name }) => name === kind);
   if (!Memory) return fromText(text, kind);
   const { buffer } = new Uint8Array(Buffer.from(text, 'base64'));
@@ -244,7 +237,7 @@ const TAGS = new Set(
   ].map((kind) => `$${kind}`),
 );
 
-function findTag(json: unknown): string | undefined {
+export function findTag(json: unknown): string | undefined {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return undefined;
   const [name = '', other] = Object.keys(json);
   return other === undefined && TAGS.has(name) ? name.slice(1) : undefined;

@@ -426,6 +426,15 @@ export class EntityStore {
     this.#markChanged(entity);
   }
 
+  /** Lets `change` write to the header of an existing entity, outside of a command. */
+  changeHeader(key: string, change: (entity: Entity) => void): void {
+    const entity = this.load(key);
+    this.prepareChange(entity);
+    change(entity);
+    this.#cache.recount(entity);
+    this.#markChanged(entity);
+  }
+
   /** Returns the first entities that have run a command of this session. */
   listOfSession(session: SessionId, limit: number): readonly string[] {
     return this.#rows.listOfSession(session, limit);

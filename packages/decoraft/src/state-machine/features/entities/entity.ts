@@ -77,6 +77,7 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
       deletedFields: NONE,
       meter: undefined,
       owner: undefined,
+      awaitedLink: undefined,
       entries: NONE,
     };
     this.state = stored?.state;
@@ -223,6 +224,18 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     ];
     this.footprint.grow(TIMER_BYTES + args.length);
     return id;
+  }
+
+  adopt(_machine: MachineId, timers: readonly EntityTimer[], nextId: TimerId): void {
+    const { header } = this;
+    header.nextTimer = Math.max(header.nextTimer, nextId) as TimerId;
+    if (timers.length === 0) return;
+    header.timers = [...header.timers, ...timers].toSorted((one, other) => one.id - other.id);
+    for (const { args } of timers) this.footprint.grow(TIMER_BYTES + args.length);
+  }
+
+  listIds(): readonly TimerId[] {
+    return this.header.timers.map(({ id }) => id);
   }
 
   cancel(_machine: MachineId, id: TimerId): boolean {

@@ -45,6 +45,8 @@ export interface EntityHeader {
   meter: Meter | undefined;
   /** The argument of the last `declareOwner`, empty for shared data; `undefined` without such a call. */
   owner: string | undefined;
+  /** Set while an import has only stored some parts of the entity: see `ImportedPart`. */
+  awaitedLink: string | undefined;
   /** One for each index that was active at its last command or sweep. */
   entries: Entries;
 }
@@ -66,6 +68,7 @@ const HAS_METER = 1;
 const HAS_OWNER = 2;
 const IS_PRIVATE = 4;
 const HAS_OTHER_CALLERS = 8;
+const AWAITS_LINK = 16;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -85,7 +88,7 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   for (const { id, principal } of endedSessions) writeCaller(writer.u53(id), principal);
   writer.u32(deletedFields.length);
   for (const field of deletedFields) writer.text(field);
-  writeUsers(writer, header);
+  writeOptional(writer, header);
   writeEntries(writer, header.entries);
   return writer.raw(state).finish();
 }
@@ -110,25 +113,28 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     sessions: readList(() => reader.u53() as SessionId),
     endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
     deletedFields: readList(() => reader.text()),
-    ...readUsers(reader),
+    ...readOptional(reader),
     entries: readEntries(reader),
   };
   return { header, state: reader.rest() };
 }
 
-function writeUsers(writer: ByteWriter, { meter, owner }: EntityHeader): void {
+function writeOptional(writer: ByteWriter, { awaitedLink, meter, owner }: EntityHeader): void {
   const ofMeter = (meter?.isPrivate ? IS_PRIVATE : 0) | (meter?.hasOtherCallers ? HAS_OTHER_CALLERS : 0);
-  writer.u8((meter ? HAS_METER : 0) | (owner === undefined ? 0 : HAS_OWNER) | ofMeter);
+  const ofTexts = (owner === undefined ? 0 : HAS_OWNER) | (awaitedLink === undefined ? 0 : AWAITS_LINK);
+  writer.u8((meter ? HAS_METER : 0) | ofTexts | ofMeter);
   if (meter) writeMeter(writer, meter);
   if (owner !== undefined) writer.text(owner);
+  if (awaitedLink !== undefined) writer.text(awaitedLink);
 }
 
-function readUsers(reader: ByteReader): Pick<EntityHeader, 'meter' | 'owner'> {
+function readOptional(reader: ByteReader): Pick<EntityHeader, 'awaitedLink' | 'meter' | 'owner'> {
   const flags = reader.u8();
   const use = { isPrivate: (flags & IS_PRIVATE) !== 0, hasOtherCallers: (flags & HAS_OTHER_CALLERS) !== 0 };
   return {
     meter: flags & HAS_METER ? readMeter(reader, use) : undefined,
     owner: flags & HAS_OWNER ? reader.text() : undefined,
+    awaitedLink: flags & AWAITS_LINK ? reader.text() : undefined,
   };
 }
 

@@ -4,54 +4,53 @@
  * Stores the fields or rows that an administrator sends: see `protocol/imports.ts`. Like an edit, an import runs as a
  * method that assigns the values. So unique indexes, live queries and splits need no code here.
  *
- * Data that is already stored counts as imported. An interrupted import therefore keeps no progress anywhere: the
- * operator runs it again.
+ * Data that is already stored counts as imported, so the operator continues an interrupted import by running it again.
+ * `imported-data.ts` checks the data, and `import-writer.ts` decides what it replaces.
  */
 import {
-  areEqualBytes,
-  bytesToKey,
+  ByteReader,
+  ByteWriter,
   type CheckAccess,
   DecoraftError,
-  keyToBytes,
   type Principal,
   readSecret,
-  rethrowFault,
   type Secret,
 } from '../../../base/index.js';
 import {
   BEGIN_IMPORT,
   type Call,
-  checkStoredValue,
   type EntityAddress,
-  findRowsSchema,
-  findTableSchema,
   IMPORT_DATA,
   IMPORT_MACHINE,
   IMPORT_NAME,
-  type ImportedData,
-  type ImportedFields,
-  type ImportedRows,
   type ImportOrigin,
   type ImportResult,
-  type ImportStatus,
   type ImportTarget,
+  type MachineId,
   machineId,
   type Outcome,
-  parseStateTypes,
+  readMany,
   type SessionId,
   SKIP_ERASED,
-  type StateTypes,
+  type TimerId,
 } from '../../../protocol/index.js';
-import { getRunning, type StateMachine } from '../../api/machine.js';
+import type { Address } from '../../replica/common/delivery.js';
 import type { CommandPosition } from '../../replica/common/position.js';
+import type { Section } from '../../replica/common/sections.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
-import { copyGraph } from '../../state/object-graph.js';
+import type { TimerStore } from '../../replica/timers/timers.js';
+import { type Bookkeeping, ImportWriter } from './import-writer.js';
+import { checkImportedData, decodeImportedData, MAX_TIMER_ID } from './imported-data.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
+
+/**
+ * Imported values may contain the IDs of timers of any cluster, and nothing tells them from other numbers. So the next
+ * ID of an imported instance is the time in microseconds, which is above all IDs that were issued before.
+ */
+const TIMER_IDS_PER_MS = 1_000;
 
 const TABLE: CallTable = {
   name: IMPORT_NAME,
@@ -65,12 +64,17 @@ type StoreArguments = readonly [
   data: Secret,
   overwrites: boolean,
   origin?: ImportOrigin,
+  version?: number,
 ];
 
-interface StoreOptions {
-  /** `undefined` for a single machine, which counts as new while the fields have their initial values. */
-  readonly exists: boolean | undefined;
-  readonly overwrites: boolean;
+interface Entity extends TimerStore {
+  readonly header: { awaitedLink: string | undefined };
+}
+
+/** The members of `EntityStore` that an import uses. */
+interface EntityStore {
+  load(key: string): Entity;
+  changeHeader(key: string, change: (entity: Entity) => void): void;
 }
 
 /** The erasures that the group remembers. */
@@ -88,12 +92,31 @@ export class Imports implements Feature {
     check: (call, context) => this.#check(call, context),
     findFirstUse: (call, checkAccess) => this.#findFirstUse(call, checkAccess),
   };
+  readonly section: Section = {
+    name: 'imports',
+    save: () => {
+      if (this.#awaitedLinks.size === 0) return undefined;
+      const writer = new ByteWriter().u32(this.#awaitedLinks.size);
+      for (const [machine, link] of this.#awaitedLinks) writer.u32(machine).text(link);
+      return { head: writer.finish() };
+    },
+    decode: (data) => {
+      const reader = data && new ByteReader(data.head);
+      const links = reader ? readMany(reader, () => [reader.u32() as MachineId, reader.text()] as const) : [];
+      return () => (this.#awaitedLinks = new Map(links));
+    },
+    convertForRestore: (head) => head,
+  };
   readonly #core: ReplicaCore;
   readonly #erasures: Erasures;
+  readonly #stores: ReadonlyMap<MachineId, EntityStore>;
+  /** The single machines that await an `ImportedPart`. An entity has its link in its record, which a split moves. */
+  #awaitedLinks = new Map<MachineId, string>();
 
-  constructor(core: ReplicaCore, erasures: Erasures) {
+  constructor(core: ReplicaCore, erasures: Erasures, stores: ReadonlyMap<MachineId, EntityStore>) {
     this.#core = core;
     this.#erasures = erasures;
+    this.#stores = stores;
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */
@@ -138,37 +161,69 @@ export class Imports implements Feature {
   #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
     const { codec, effects } = this.#core;
     const name = this.#readArguments(call)[0] as string;
-    const { keys, state } = this.#findMachine(name);
+    const { keys, table } = this.#findMachine(name);
     const action = `begun an import into ${name}`;
     effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
-    return codec.encode({ hasKeys: keys !== undefined, state } satisfies ImportTarget);
+    return codec.encode({ hasKeys: keys !== undefined, definition: table.activated } satisfies ImportTarget);
   }
 
   #store(call: Call, position: CommandPosition): Uint8Array {
-    const { codec, commands, options } = this.#core;
-    const [name, givenKey, encoded, overwrites, origin] = this.#readArguments(call) as StoreArguments;
-    const { keys, machine, state } = this.#findMachine(name);
+    const { codec, commands, options, timers } = this.#core;
+    const [name, givenKey, encoded, overwrites, origin, version] = this.#readArguments(
+      call,
+    ) as StoreArguments;
+    const { keys, machine, table } = this.#findMachine(name);
     // An erasure may have been on its way when the leader checked this call.
     this.#checkAge(origin);
     if (origin && this.#isErased(origin, name, givenKey))
       return codec.encode('erased' satisfies ImportResult);
     const key = keys && givenKey;
     const exists = keys?.exists(key);
+    if (version !== undefined && version !== table.activated.version) {
+      const problem = `the data is for version ${version} of ${name}, but the group now runs version ${table.activated.version}`;
+      throw new DecoraftError('NotFound', `${problem}; import it after the upgrade has finished`);
+    }
+    const entity = this.#stores.get(machine.id)?.load(givenKey);
+    const awaitedLink = entity ? entity.header.awaitedLink : this.#awaitedLinks.get(machine.id);
+    const context = { codec, table, timers: entity ?? timers, awaitedLink, exists, overwrites };
+    let writer: ImportWriter | undefined;
     const run = (self: RegisteredMachine): Uint8Array => {
       // The method may run again, and then needs its own objects.
-      const data = decodeState(keyToBytes(readSecret(encoded))) as ImportedData;
-      checkImportedData(state, data);
-      const statuses =
-        data.kind === 'rows'
-          ? this.#storeRows(self, data, { exists, overwrites })
-          : [this.#storeFields(self, data, { exists, overwrites })];
-      return codec.encode(statuses);
+      const data = decodeImportedData(readSecret(encoded));
+      checkImportedData(table, key, data);
+      writer = new ImportWriter(self, context);
+      return codec.encode(writer.write(data));
     };
     const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
     const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
+    // The clock of the dumped cluster may have been ahead.
+    const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
+    if (writer?.bookkeeping) this.#commit({ machine: machine.id, key }, writer.bookkeeping, timeMs);
     if (overwrites && exists !== false)
       options.onIntervention?.({ machine: machine.id, key }, 'overwritten it by an import');
     return result;
+  }
+
+  /** Follows the commit of the fields and rows, and cannot fail. */
+  #commit(address: Address, { awaitedLink, replacesTimers, timers }: Bookkeeping, timeMs: number): void {
+    const { key, machine } = address;
+    const unusedId = Math.min(Math.ceil(timeMs * TIMER_IDS_PER_MS), MAX_TIMER_ID);
+    const nextId = timers.reduce((highest, { id }) => Math.max(highest, id + 1), unusedId) as TimerId;
+    const changeTimers = (store: TimerStore): void => {
+      if (replacesTimers) for (const id of store.listIds(machine)) store.cancel(machine, id);
+      store.adopt(machine, timers, nextId);
+    };
+    if (replacesTimers) this.#core.messages.cancelTimers(address);
+    if (key !== undefined) {
+      this.#stores.get(machine)!.changeHeader(key, (entity) => {
+        changeTimers(entity);
+        entity.header.awaitedLink = awaitedLink;
+      });
+      return;
+    }
+    changeTimers(this.#core.timers);
+    if (awaitedLink === undefined) this.#awaitedLinks.delete(machine);
+    else this.#awaitedLinks.set(machine, awaitedLink);
   }
 
   #checkAge(origin: ImportOrigin | undefined): void {
@@ -190,53 +245,6 @@ export class Imports implements Feature {
     return [source, target, ...owners].some((subject) => memory.isErasedSince(subject, dumpedMs));
   }
 
-  #storeFields(
-    { initial, instance }: RegisteredMachine,
-    { fields, owner }: ImportedFields,
-    { exists, overwrites }: StoreOptions,
-  ): ImportStatus {
-    const hasValuesOf = (other: unknown): boolean =>
-      Object.keys(fields).every((field) =>
-        this.#areEqual(Reflect.get(instance, field), Object(other)[field]),
-      );
-    const replacesOwner = overwrites && owner !== undefined;
-    if (exists !== false && !replacesOwner && hasValuesOf(fields)) return 'unchanged';
-    const hasData = exists ?? !hasValuesOf(decodeState(initial));
-    if (hasData && !overwrites) return 'kept';
-    Object.assign(instance, fields);
-    declareOwner(instance, owner);
-    return hasData ? 'replaced' : 'created';
-  }
-
-  #storeRows(
-    { instance }: RegisteredMachine,
-    { field, owner, rows }: ImportedRows,
-    { exists, overwrites }: StoreOptions,
-  ): ImportStatus[] {
-    if (exists === false) declareOwner(instance, owner);
-    const table = Reflect.get(instance, field) as Pick<Map<unknown, unknown>, 'get' | 'has' | 'set'>;
-    return rows.map(([key, value]) => {
-      const hasRow = table.has(key);
-      if (hasRow && this.#areEqual(table.get(key), value)) return 'unchanged';
-      if (hasRow && !overwrites) return 'kept';
-      table.set(key, value);
-      return hasRow ? 'replaced' : 'created';
-    });
-  }
-
-  /** Ignores which objects are frozen or shared, unless a value is too deep or too large to be sent. */
-  #areEqual(stored: unknown, given: unknown): boolean {
-    const { codec } = this.#core;
-    // The encoders cannot read the proxies of the undo log.
-    const copy = copyGraph(stored);
-    try {
-      return areEqualBytes(codec.encode(copy), codec.encode(given));
-    } catch (thrown) {
-      rethrowFault(thrown);
-      return areEqualBytes(encodeState(copy, 'the stored value'), encodeState(given, 'the imported value'));
-    }
-  }
-
   /** These calls are logged with the name, so only the names that the group has activated may count. */
   #findMachine(name: string) {
     const { machines } = this.#core;
@@ -252,40 +260,10 @@ export class Imports implements Feature {
         'InvalidArgument',
         `${name} takes no import, because ${obstacle}; call its commands`,
       );
-    return { machine, state: table.state!, keys: machines.getInstances(machine.id).keys };
+    return { machine, table, keys: machines.getInstances(machine.id).keys };
   }
 
   #readArguments(call: Call): readonly unknown[] {
     return decodeCall('cmd', TABLE, call, { codec: this.#core.codec });
   }
-}
-
-/** Returns the text of the argument `data`. */
-export const encodeImportedData = (data: ImportedData): string => bytesToKey(encodeState(data, 'the row'));
-
-/** @throws DecoraftError `InvalidArgument` with the field and the expected type. */
-export function checkImportedData(state: StateTypes, data: ImportedData): void {
-  const schemas = parseStateTypes(state);
-  const { fields, types } = schemas;
-  if (data.kind === 'rows') {
-    const schema = findRowsSchema(schemas, data.field) ?? refuseName('table', data.field);
-    for (const [key, value] of data.rows) {
-      checkStoredValue(schema.key, types, key, 'the key of the row');
-      checkStoredValue(schema.value, types, value, 'the row');
-    }
-    return;
-  }
-  for (const [field, value] of Object.entries(data.fields)) {
-    const schema = fields.get(field);
-    if (!schema || findTableSchema(schema)) refuseName('field', field);
-    checkStoredValue(schema, types, value, field);
-  }
-}
-
-function declareOwner(instance: StateMachine, owner: unknown): void {
-  if (typeof owner === 'string') getRunning(instance, 'declareOwner').declareOwner(owner);
-}
-
-function refuseName(what: string, name: string): never {
-  throw new DecoraftError('InvalidArgument', `the class has no ${what} ${name}; rename or remove it`);
 }

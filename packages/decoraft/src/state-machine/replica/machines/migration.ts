@@ -46,6 +46,18 @@ export function migrateState(
   steps: readonly MigrationStep[],
   target: RegisteredMachine,
 ): Fields {
+  const { rows, state } = migrateFields(stored, steps, target);
+  setInitialRows(target, rows);
+  addInitialFields(state, target, stored.deletedFields);
+  return state;
+}
+
+/** Returns the result of the steps, and changes no instance. Throws like {@link migrateState}. */
+export function migrateFields(
+  stored: StoredFields,
+  steps: readonly MigrationStep[],
+  target: Pick<RegisteredMachine, 'key' | 'name'>,
+): { readonly state: Fields; readonly rows: NewRows } {
   let state = decodeStored(stored.state, `machine ${target.name}`) as Fields;
   let rows: NewRows = {};
   for (const step of steps) {
@@ -54,9 +66,7 @@ export function migrateState(
     convertRows((rows = carryFields(rows, step)), step);
     Object.assign(rows, takeRows(state, step));
   }
-  setInitialRows(target, rows);
-  addInitialFields(state, target, stored.deletedFields);
-  return state;
+  return { state, rows };
 }
 
 /** Returns the state of a single machine for another class. Throws like {@link migrateState}. */

@@ -28,7 +28,10 @@ export interface Timer {
 }
 
 /** Holds the timers of a machine: {@link Timers}, or an entity. */
-export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId' | 'getRoom'> &
+export type TimerStore = Pick<
+  Timers,
+  'add' | 'adopt' | 'cancel' | 'find' | 'findShortage' | 'getNextId' | 'getRoom' | 'listIds'
+> &
   Partial<Belonging>;
 
 /** The pending timers of a machine. */
@@ -125,6 +128,23 @@ export class Timers {
     return id;
   }
 
+  /**
+   * Adds timers that have their IDs already, and lets later IDs start at `nextId` or above. The IDs must be unused, and
+   * below `nextId`.
+   */
+  adopt(machine: MachineId, timers: readonly Omit<Timer, 'machine'>[], nextId: TimerId): void {
+    const schedule = this.#getSchedule(machine);
+    schedule.nextId = Math.max(schedule.nextId, nextId) as TimerId;
+    if (timers.length === 0) return;
+    schedule.merge(timers.map((timer) => ({ ...timer, machine })));
+    this.#count += timers.length;
+    for (const timer of timers) countCall(this.byUser, timer, 1);
+  }
+
+  listIds(machine: MachineId): readonly TimerId[] {
+    return [...(this.#byMachine.get(machine)?.waiting.keys() ?? [])];
+  }
+
   /** Cancels a timer of the given machine. Returns whether it was pending. */
   cancel(machine: MachineId, id: TimerId): boolean {
     const timer = this.find(machine, id);
@@ -214,6 +234,14 @@ class Schedule {
   insert(timer: Timer): void {
     this.waiting.set(timer.id, timer);
     this.#enqueue(timer);
+  }
+
+  /** Inserts timers with any IDs. Afterwards, all are in the order of their IDs, as after a snapshot. */
+  merge(timers: readonly Timer[]): void {
+    const all = [...this.waiting.values(), ...timers].toSorted((one, other) => one.id - other.id);
+    this.waiting.clear();
+    for (const timer of all) this.waiting.set(timer.id, timer);
+    this.#rebuild();
   }
 
   remove(id: TimerId): void {

@@ -1,0 +1,149 @@
+/** Finds out what the arguments of `decoraft import` are: dumps, some of their files, other files, or a query. */
+import { TIMERS_TABLE } from 'decoraft/internal/replay';
+import { statSync } from 'node:fs';
+import { dirname, parse, relative, resolve } from 'node:path';
+import { UsageError } from '../command.js';
+import type { Invocation } from '../history/history-command.js';
+import { formatCount } from '../output.js';
+import { getTablePath, hasManifest, readDumpManifest } from './folder.js';
+import { type DumpFile, DumpSource } from './import-dump.js';
+import {
+  createFileSource,
+  type DumpedTable,
+  type ImportFile,
+  type Receiver,
+  type Source,
+} from './import-file.js';
+import { listJsonFiles, quoteText, runSelect } from './select.js';
+
+export interface SourcesFlags {
+  readonly sql?: string;
+  readonly into?: string;
+  readonly key?: string;
+}
+
+type Context = Invocation<SourcesFlags>;
+
+export async function listSources(context: Context, paths: readonly string[]): Promise<readonly Source[]> {
+  const { into, sql } = context.options;
+  if ((sql === undefined) === (paths.length === 0))
+    throw new UsageError('pass either the paths of dumps or files, or a query as --sql');
+  if (sql !== undefined) return [await openQuery(context, sql)];
+  const sources: Source[] = [];
+  const dumped: DumpedTable[] = [];
+  for (const given of paths) {
+    const path = resolve(context.terminal.cwd, given);
+    const found = statSync(path, { throwIfNoEntry: false });
+    if (found?.isDirectory()) {
+      if (into !== undefined)
+        throw new UsageError(`--into applies to files, but ${given} is a folder; pass one of its files`);
+      dumped.push(...(await listTables(context, path)));
+      continue;
+    }
+    // A pipe could not be read twice.
+    if (!found?.isFile()) throw new UsageError(`${given} is neither a file nor a folder; check the path`);
+    const table = await findDumpedTable(path);
+    if (table) dumped.push(table);
+    else
+      sources.push(
+        createFileSource(await openFile(context, path), parseReceiver(context, into ?? parse(path).name)),
+      );
+  }
+  // The first row of a table would create its entity, which would then refuse its fields.
+  return [...joinTables(context, dumped), ...sources].toSorted(
+    (one, other) => Number(one.field !== undefined) - Number(other.field !== undefined),
+  );
+}
+
+async function openQuery(context: Context, query: string): Promise<Source> {
+  const { options, terminal } = context;
+  if (options.into === undefined) throw new UsageError('--sql needs the receiver of its rows; add --into');
+  const receiver = parseReceiver(context, options.into);
+  // The version of a dump, and the erasures since, also apply to a selection from its files.
+  const tables = await Promise.all(
+    listJsonFiles(query).map((file) => findDumpedTable(resolve(terminal.cwd, file))),
+  );
+  const dumped = tables.find((each) => each?.table.machine === receiver.machine) ?? tables.find(Boolean);
+  return createFileSource(
+    { path: await runSelect(context, query), label: 'row ', format: 'select', dumped },
+    receiver,
+  );
+}
+
+async function openFile(context: Context, path: string): Promise<ImportFile> {
+  const name = relative(context.terminal.cwd, path);
+  const extension = parse(path).ext.toLowerCase();
+  if (extension === '.duckdb')
+    throw new UsageError(`${path} is a database; dump to a folder, and import that`);
+  // JSON Lines are the format of a dump, which needs no DuckDB.
+  if (!['.csv', '.json', '.parquet'].includes(extension)) return { path, label: `${name}:`, format: 'json' };
+  // DuckDB would take these characters for a pattern.
+  const selected = await runSelect(context, `FROM ${quoteText(path.replaceAll(/[*?[]/g, '[$&]'))}`);
+  return { path: selected, label: `${name}, row `, format: extension === '.csv' ? 'csv' : 'select' };
+}
+
+function parseReceiver({ options }: Context, name: string): Receiver {
+  const [, machine = '', field] = /^(.*?)(?:\.([^.]*))?$/s.exec(name)!;
+  return { machine, field: field || undefined, keyColumn: options.key };
+}
+
+async function listTables({ terminal }: Context, folder: string): Promise<readonly DumpedTable[]> {
+  const manifest = await readDumpManifest(folder);
+  const tables = manifest.tables.filter(({ machine }) => machine !== TIMERS_TABLE);
+  for (const { importObstacle, name, rowCount } of tables)
+    if (importObstacle && rowCount > 0)
+      terminal.print(`${name}: ${formatCount(rowCount, 'row')} left out, because ${importObstacle}.`);
+  return tables.filter(({ importObstacle }) => !importObstacle).map((table) => ({ folder, manifest, table }));
+}
+
+async function findDumpedTable(path: string): Promise<DumpedTable | undefined> {
+  const folder = dirname(path);
+  if (!path.endsWith('.jsonl') || !(await hasManifest(folder))) return undefined;
+  const manifest = await readDumpManifest(folder);
+  const table = manifest.tables.find(({ name }) => getTablePath(folder, name) === path);
+  return table && { folder, manifest, table };
+}
+
+/** The fields of a machine form one source with its tables and timers. */
+function joinTables(context: Context, all: readonly DumpedTable[]): readonly Source[] {
+  const { options, terminal } = context;
+  const toFile = (dumped: DumpedTable): DumpFile => {
+    const path = getTablePath(dumped.folder, dumped.table.name);
+    return { path, label: `${relative(terminal.cwd, path)}:`, format: 'dump', dumped };
+  };
+  const into = options.into === undefined ? undefined : parseReceiver(context, options.into);
+  const heads = into?.field === undefined ? all.filter(({ table }) => table.field === undefined) : [];
+  if (heads.map(findTimers).some((timers) => timers?.table.rowCount && !timers.table.columns['id']))
+    terminal.print(
+      `${TIMERS_TABLE}: this dump has no IDs and callers of timers. They run without a caller, and an ID that you have stored cancels none.`,
+    );
+  return all.flatMap((dumped) => {
+    const { field, machine } = dumped.table;
+    const receiver = into ?? { machine, field, keyColumn: options.key };
+    if (heads.some((head) => isTableOf(head, dumped))) return [];
+    if (!heads.includes(dumped)) return createFileSource(toFile(dumped), receiver);
+    const tables = all.filter((other) => isTableOf(dumped, other)).map(toFile);
+    const timers = findTimers(dumped);
+    return new DumpSource({
+      ...receiver,
+      fields: toFile(dumped),
+      tables,
+      timers: timers && toFile(timers),
+    });
+  });
+}
+
+/** Groups may run different classes under one name. The manifest lists the tables of each after its fields. */
+function isTableOf(head: DumpedTable, { folder, manifest: { tables }, table }: DumpedTable): boolean {
+  if (folder !== head.folder || table.field === undefined || table.machine !== head.table.machine)
+    return false;
+  return (
+    tables.slice(0, tables.indexOf(table)).findLast(({ field }) => field === undefined)?.name ===
+    head.table.name
+  );
+}
+
+function findTimers({ folder, manifest }: DumpedTable): DumpedTable | undefined {
+  const table = manifest.tables.find(({ machine }) => machine === TIMERS_TABLE);
+  return table && { folder, manifest, table };
+}

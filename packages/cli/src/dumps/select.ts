@@ -1,0 +1,140 @@
+/** Runs the `select` that feeds an import. DuckDB reads the files, so no format needs code or options here. */
+import type * as DuckDb from '@duckdb/node-api';
+import { getErrorMessage } from 'decoraft/internal/base';
+import { isPlainObject } from 'decoraft/internal/protocol';
+import { appendFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Invocation } from '../history/history-command.js';
+import { withConnection } from './duckdb.js';
+import { readLines } from './folder.js';
+import { type Decimal, parseExactJson } from './foreign-values.js';
+
+const CSV_DIALECT = `header = true, delim = ',', quote = '"', escape = '"', comment = '', skip = 0`;
+
+/**
+ * DuckDB reads `from 'users.csv'` with these two functions. Its own versions guess, and so change data without an error:
+ * `1.10` becomes 1.1, an empty text becomes NULL, `10:00` gains seconds, and a row that starts with `#` may vanish.
+ */
+const EXACT_READERS = `
+  CREATE MACRO read_csv_auto(path) AS TABLE
+    FROM read_csv(path, ${CSV_DIALECT}, all_varchar = true, allow_quoted_nulls = false, hive_partitioning = false);
+  CREATE MACRO read_json_auto(path) AS TABLE
+    FROM read_json(path, format = 'auto', columns = getvariable(path), hive_partitioning = false)`;
+
+export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+
+/** Returns the paths of the JSON files that a query names. */
+export function listJsonFiles(query: string): readonly string[] {
+  const paths = query.matchAll(/'((?:[^'\n]|'')+\.(?:jsonl?|ndjson)(?:\.gz|\.zst)?)'/gi);
+  return Array.from(paths, ([, path]) => path!.replaceAll("''", "'"));
+}
+
+/** Returns a temporary file with the result as JSON Lines. An import reads its rows twice, and they must not differ. */
+export async function runSelect(invocation: Invocation<object>, query: string): Promise<string> {
+  const { createTemporaryDirectory, signal, terminal } = invocation;
+  const folder = await createTemporaryDirectory();
+  const path = join(folder, 'rows.jsonl');
+  await withConnection(invocation, { path: join(folder, 'import.duckdb') }, async (connection, library) => {
+    await connection.run(`SET file_search_path = ${quoteText(terminal.cwd)}; ${EXACT_READERS}`);
+    // Such a text need not be a file. If the query does read it, it fails with its own error.
+    for (const file of listJsonFiles(query))
+      await declareJsonColumns(connection, file).catch(() => undefined);
+    // A table, because it may exceed the memory.
+    await connection.run(`CREATE TABLE _rows AS\n${query}`).catch(async (thrown: unknown) => {
+      throw new Error(await describeError(connection, getErrorMessage(thrown), terminal.cwd));
+    });
+    const result = await connection.stream('FROM _rows');
+    await appendFile(path, '');
+    for await (const rows of result.yieldConvertedRowObjects(createConverter(library))) {
+      signal.throwIfAborted();
+      await appendFile(path, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
+    }
+  });
+  return path;
+}
+
+/** Takes the types from all rows. An object stays JSON, because a struct would add the properties of other rows. */
+async function declareJsonColumns(connection: DuckDb.DuckDBConnection, file: string): Promise<void> {
+  const found = await connection.runAndReadAll(
+    `SELECT json_group_structure(json) FROM read_json_objects(${quoteText(file)}, format = 'auto')`,
+  );
+  const toType = (structure: unknown): string => {
+    if (Array.isArray(structure)) return `${toType(structure[0])}[]`;
+    if (structure === 'UBIGINT') return 'HUGEINT';
+    return isPlainObject(structure) || structure === 'NULL' ? 'JSON' : String(structure);
+  };
+  const [row] = [JSON.parse(found.value(0, 0) as string) as object].flat();
+  const columns = Object.entries(row!).map(
+    ([name, structure]) => `${quoteText(name)}: '${toType(structure)}'`,
+  );
+  await connection.run(`SET VARIABLE "${file.replaceAll('"', '""')}" = {${columns.join()}}`);
+}
+
+/** DuckDB's errors about CSV quote the row, which may have a secret, and suggest options that skip rows. */
+async function describeError(
+  connection: DuckDb.DuckDBConnection,
+  message: string,
+  cwd: string,
+): Promise<string> {
+  const unsniffed = /Error when sniffing file "(.*)"/.exec(message)?.[1];
+  const file = unsniffed ?? /^ {2}file = (.*)/m.exec(message)?.[1];
+  if (file === undefined || message.startsWith('Conversion Error')) return message;
+  const details = unsniffed
+    ? await readWithoutSniffing(connection, resolve(cwd, file)).catch(getErrorMessage)
+    : message;
+  const line = /CSV Error on Line: (\d+)/.exec(details ?? '')?.[1];
+  return (
+    `${line ? `${file}:${line}` : file}: this is not valid CSV; it must be UTF-8, close its quotes, ` +
+    'have as many commas in each row as in the header, and end all lines alike, with LF or with CRLF'
+  );
+}
+
+/** Throws an error with the number of the bad line. */
+async function readWithoutSniffing(connection: DuckDb.DuckDBConnection, path: string): Promise<undefined> {
+  for await (const header of readLines(path)) {
+    const columns = header.text.split(',').map((_, at) => `c${at}: 'VARCHAR'`);
+    const options = `${CSV_DIALECT}, auto_detect = false, columns = {${columns.join()}}`;
+    await connection.run(`SELECT count(COLUMNS(*)) FROM read_csv(${quoteText(path)}, ${options})`);
+    return;
+  }
+}
+
+/** The values become the input of `adaptValue`. A time without a zone stays a text, which that refuses for a Date. */
+function createConverter(library: typeof DuckDb): DuckDb.DuckDBValueConverter<unknown> {
+  const { DuckDBTypeId } = library;
+  return (value, type, convert) => {
+    if (value === null) return null;
+    if (type.alias === 'JSON') return parseExactJson(value as string) ?? JSON.parse(value as string);
+    if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) return Number(value);
+    if (typeof value === 'bigint' || value instanceof library.DuckDBDecimalValue)
+      return { $decimal: String(value) } satisfies Decimal;
+    if (typeof value === 'number')
+      return type.typeId === DuckDBTypeId.FLOAT ? fromFloat(value) : fromDouble(value);
+    if (value instanceof library.DuckDBBlobValue)
+      return { $bytes: Buffer.from(value.bytes).toString('base64') };
+    if (value instanceof library.DuckDBTimestampTZValue) {
+      const ms = value.micros / 1_000n - (value.micros % 1_000n < 0n ? 1n : 0n);
+      return { $date: new Date(Number(ms)).toJSON() ?? String(value) };
+    }
+    if (value instanceof library.DuckDBMapValue && type.typeId === DuckDBTypeId.MAP) {
+      const entries = value.entries.map((entry) => [
+        convert(entry.key, type.keyType, convert),
+        convert(entry.value, type.valueType, convert),
+      ]);
+      return { $map: entries };
+    }
+    return library.JsonDuckDBValueConverter(value, type, convert as DuckDb.DuckDBValueConverter<DuckDb.Json>);
+  };
+}
+
+/** The tag keeps a number that may be rounded out of a bigint or a text. */
+function fromDouble(value: number): unknown {
+  if (Object.is(value, -0)) return { $number: '-0' };
+  return Number.isSafeInteger(value) ? value : { $number: Number.isFinite(value) ? value : String(value) };
+}
+
+/** Takes the shortest digits of a 32-bit number: 0.1, not 0.10000000149011612. */
+function fromFloat(value: number): unknown {
+  const candidates = [6, 7, 8, 9].map((digits) => Number(value.toPrecision(digits)));
+  return fromDouble(candidates.find((each) => Object.is(Math.fround(each), value)) ?? value);
+}

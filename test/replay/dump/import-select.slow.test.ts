@@ -1,0 +1,172 @@
+/** An import keeps the meaning of the files of other programs. A real PostgreSQL has written those in `postgresql/`. */
+import { DuckDBInstance } from '@duckdb/node-api';
+import { qry, StateMachine, table } from 'decoraft';
+import { machineId } from 'decoraft/internal/protocol';
+import { defineOperations } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { call } from '../../rigs/swarm/feature.js';
+import { decoraft, startCluster, useWorkspace, workspace } from './support.js';
+
+class Sample extends StateMachine {
+  note = 'initial';
+  flag = false;
+  price = 0;
+  exact = '';
+  ratio = 0;
+  big = 0n;
+  bytes = new Uint8Array();
+  moment = new Date(0);
+  day = undefined;
+  tags = [];
+  grid = [];
+  flags = new Set();
+  moments = [];
+  details = null;
+  lines = table<[string, number], { count: number }>();
+
+  @qry readLines(): unknown {
+    return this.lines.range({ limit: 9 });
+  }
+}
+const FIELDS = {
+  note: 'string | null',
+  flag: 'boolean',
+  price: 'number',
+  exact: 'string',
+  ratio: 'number',
+  big: 'bigint',
+  bytes: 'Uint8Array',
+  moment: 'Date',
+  day: 'Date | undefined',
+  tags: '(string | null)[]',
+  grid: 'number[][]',
+  flags: 'Set<boolean>',
+  moments: 'Date[]',
+  details: '{ id: bigint; scores: Map<number, number> } | null',
+  lines: '{ $table: Map<[string, number], { count: number }> }',
+};
+defineOperations(Sample, 'machine Sample\nqry readLines(): unknown', { state: { fields: FIELDS } });
+
+useWorkspace();
+
+async function start() {
+  const { client, node } = await startCluster(() => ({ machines: { samples: entities(Sample) } }));
+  return {
+    client,
+    read: (key: string) => node.raft.replica.machines.inspect(machineId('samples'))!.readFields(key),
+  };
+}
+
+const select = (query: string, into = 'samples'): Promise<string> =>
+  decoraft(`import --into ${into} --sql`, query);
+
+it.each([['samples.csv'], ['samples.jsonl'], ['--into=samples', "--sql=from 'samples.csv';"]])(
+  'reads the spellings of PostgreSQL: %s',
+  async (...args) => {
+    const { read } = await start();
+    for (const name of ['samples.csv', 'samples.jsonl'])
+      workspace.write(name, readFileSync(new URL(`postgresql/${name}`, import.meta.url), 'utf8'));
+    expect(await decoraft('import', ...args)).toBe('samples: 3 created\n');
+    expect(read('1')).toMatchObject({
+      note: '',
+      flag: true,
+      price: 1.1,
+      exact: '0.12345678901234567890120',
+      ratio: 0.1 + 0.2,
+      big: 9007199254740993n,
+      bytes: Uint8Array.of(0, 255),
+      moment: new Date('2024-07-01T09:30:00.123Z'),
+      day: new Date('2024-02-29'),
+      tags: ['a', 'b c', '', null, 'NULL', 'q"\\,{}'],
+      grid: [
+        [1, 2],
+        [3, 4],
+      ],
+      flags: new Set([true, false]),
+      moments: [new Date('2024-01-01')],
+      details: { id: 9007199254740993n, scores: new Map([[7, 0.5]]) },
+    });
+    expect(read('2')).toMatchObject({
+      note: null,
+      exact: '1.10',
+      ratio: NaN,
+      moment: new Date('1883-01-01'),
+      tags: [],
+    });
+    expect(read('9007199254740993')).toMatchObject({
+      note: '# "a",\r\n\\N ',
+      ratio: -Infinity,
+      moment: new Date(-1),
+    });
+  },
+);
+
+it('reads the file of a spreadsheet', async () => {
+  const { read } = await start();
+  workspace.write("it's [1].CSV", '\uFEFFid,exact,flag,note\r\n007,,TRUE,a\r\n#8,x,0,b\r\n');
+  expect(await decoraft('import --key id --into samples', "it's [1].CSV")).toBe('samples: 2 created\n');
+  expect(read('007')).toMatchObject({ exact: '', flag: true, note: 'a' });
+});
+
+it('refuses a file whose meaning is in doubt, and quotes none of its values', async () => {
+  await start();
+  for (const [name, text, problem] of [
+    ['samples.csv', '_key,note\n1,hush\r\n', /samples.csv: .*end all lines alike/],
+    ['samples.csv', '_key,note\n1,a\n2,hush,b\n', /samples.csv:3: this is not valid CSV/],
+    ['samples.csv', '_key,note,note\n1,hush,b\n', /note_1: there is no such field/],
+    [
+      'samples.csv',
+      '_key,moment\n1,2024-03-01 09:30:00\n',
+      /row 1: moment: the time has no offset; .*at time zone/,
+    ],
+    ['samples.jsonl', '{"_key":1,"moment":"infinity"}', /moment must be a Date/],
+    ['samples.jsonl', '{"_key":1,"moment":"2023-02-29 10:00:00+01"}', /moment must be a Date/],
+    ['samples.jsonl', '{"_key":1,"grid":[[9007199254740993]]}', /grid: a number would lose/],
+    ['samples.jsonl', '{"_key":1,"price":0.12345678901234567890}', /price: a number would lose/],
+    ['samples.jsonl', '{"_key":1,"price":1e999}', /price: a number would lose/],
+    ['samples.jsonl', '{"_key":1,"big":1.5}', /big must be a bigint/],
+    ['samples.jsonl', '{"_key":1,"exact":null}', /exact must be a string/],
+  ] as const) {
+    workspace.write(name, text);
+    const output = await decoraft('import', name);
+    expect(output).toMatch(problem);
+    expect(output).toMatch(/^1: (?!.*hush)/s);
+  }
+  expect(await select("select 1 as _key, timestamp '2024-03-01 09:30' as moment")).toContain('has no offset');
+  expect(await select('select 1 as _key, 1e20 as big')).toContain('big must be a bigint');
+});
+
+it('joins CSV, JSON and Parquet, with composite keys, lists and the types of SQL', async () => {
+  const { client, read } = await start();
+  workspace.write('orders.csv', 'shop,id,placed\nnorth,1,2024-03-01 09:30:00\n');
+  workspace.write('lines.json', '[{"id":1,"at":10,"sku":"10:00"},{"id":1,"at":2,"sku":"09:00"}]');
+  const database = await DuckDBInstance.create();
+  const connection = await database.connect();
+  await connection.run(`copy (select 1 as id, 0.1::float as ratio, 1.10 as exact, '\\xFF'::blob as bytes,
+    {id: 9007199254740993, scores: map {7: 0.5}} as details) to '${join(workspace.root, 'samples.parquet')}'`);
+  connection.closeSync();
+  database.closeSync();
+
+  const joined = `select shop || '/' || id as _key, placed::timestamp at time zone 'Europe/Berlin' as moment,
+    list(sku order by "at") as tags, samples.* exclude (id)
+    from 'orders.csv' join 'lines.json' using (id) join 'samples.parquet' using (id) group by all`;
+  expect(await select(joined)).toBe('samples: 1 created\n');
+  const details = { id: 9007199254740993n, scores: new Map([[7, 0.5]]) };
+  const typed = { ratio: 0.1, exact: '1.10', bytes: Uint8Array.of(255), details };
+  expect(read('north/1')).toMatchObject({
+    ...typed,
+    moment: new Date('2024-03-01T08:30Z'),
+    tags: ['09:00', '10:00'],
+  });
+  expect(await decoraft('import samples.parquet --key id')).toBe('samples: 1 created\n');
+  expect(read('1')).toMatchObject(typed);
+
+  const lines = `select id as _key, (sku, "at") as _row, 3 as count from 'lines.json' limit 1`;
+  expect(await select(lines, 'samples.lines')).toBe('samples.lines: 1 created\n');
+  expect(await call(client, 'samples', '1').read('readLines')).toEqual([
+    { key: ['10:00', 10], value: { count: 3 } },
+  ]);
+});
