@@ -11,7 +11,7 @@ ${head}
 export class ${name} extends StateMachine {
   private at = 0;
 
-  override restored(): void {
+  constructor() { super();
     ${body}
   }
 

@@ -223,7 +223,7 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     allowances: [],
     evolution: NO_EVOLUTION,
     code: NO_CODE,
-    state: { snapshot: undefined, hooks: new Map(), fields: [], strayDerived: [] },
+    state: { hooks: new Map(), fields: [], customStorage: [] },
     definitions: new Map(),
   };
 }

@@ -6,7 +6,7 @@ import { ClassReader } from '../src/read/class-reader.js';
 import { CHANGES, HARMLESS, machine } from './fingerprint-rows.js';
 import { Workspace } from './workspace.js';
 
-const HEAD = "m.ts\nimport { cmd, derived, qry, StateMachine } from 'decoraft';\n";
+const HEAD = "m.ts\nimport { cmd, qry, StateMachine } from 'decoraft';\n";
 
 /** Reads all sources in one program, each in its own folder. */
 function readFingerprints(sources: readonly string[], options = {}): readonly Fingerprint[] {
@@ -14,7 +14,7 @@ function readFingerprints(sources: readonly string[], options = {}): readonly Fi
   const workspace = new Workspace({
     'tsconfig.json': JSON.stringify({ compilerOptions }),
     'node_modules/decoraft/index.d.ts':
-      'export class StateMachine {} export class Workflow {} export const cmd, derived, qry, workflow;',
+      'export class StateMachine {} export class Workflow {} export const cmd, qry, workflow;',
   });
   for (const [at, source] of sources.entries()) {
     for (const [path, ...lines] of (HEAD + source).split('\n--- ').map((file) => file.split('\n')))
@@ -103,13 +103,13 @@ test('the hashes never change, because logs contain them', () => {
   const members = "@cmd go(): void { f(E.A, N.x, this); this.schedule(1, 'go'); this.send(M, 'm').go(); }";
   const imported =
     "import x from './x.js'; import y from 'y';\n--- x.js\nexport default (a) => a + 1;\n--- node_modules/y/index.js\n1";
-  expect(readFingerprints([SYNTAX + machine(`${members} restored() { x(y); }`) + imported]))
+  expect(readFingerprints([SYNTAX + machine(`${members} sessionEnded() { x(y); }`) + imported]))
     .toMatchInlineSnapshot(`
     [
       {
-        "command go": "53cb4cad4cbd",
+        "command go": "c9b1e4910c95",
         "field n": "731e8a229f21",
-        "hooks": "5d83be1da25e",
+        "hooks": "96e1ac45f7ca",
       },
     ]
   `);

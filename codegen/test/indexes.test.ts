@@ -23,8 +23,8 @@ const EDITS: Readonly<Record<string, string | readonly [string, string]>> = {
   KeptByAccess: ['@index', "@index({ access: 'owner' })"],
   KeptByOtherIndex: '@index byLabel() { return { key: this.label }; }',
   KeptByMigration: migrate('{ ...old, label: old.label.trim() }'),
+  RebuiltByConstructor: 'constructor() { super(); this.points ||= 1; }',
   RebuiltByHelper: ['return this.points', 'return -this.points'],
-  RebuiltByHook: 'restored(): void { this.points ||= 1; }',
   RebuiltByMigration: migrate('{ points: 1 }'),
   RebuiltByOpaqueMigration: migrate('{ ...JSON.parse(old.label) }'),
 };

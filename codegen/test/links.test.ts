@@ -49,12 +49,12 @@ test('code that replicas run at different moments cannot use ref()', { tags: 'sl
     @index byJar() { return { key: Number(ref.exists(Jar, 'jars', 'a')) }; }
     @index byTags() { return { key: this.tags }; }
     @index({ unique: Boolean(1) }) byLength() { return { key: this.tags.length }; }
-    override restored(): void { this.fill(); }`;
+    constructor() { super(); this.fill(); }`;
   const problems = generate('number', 'number', members).problems.map(
     ({ code, subject }) => `${code} ${subject}`,
   );
   expect(problems).toEqual([
-    'ref-misplaced Filler.restored',
+    'ref-misplaced Filler.constructor',
     'ref-misplaced Filler.byJar',
     'index-key-list Filler.byTags',
     'index-option Filler.byLength',

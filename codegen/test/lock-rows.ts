@@ -16,7 +16,6 @@ export interface Row {
 
 const machine = (body: string): string => `class Store extends StateMachine { ${body} }`;
 const PUT = '@cmd put(key: string): void {}';
-const HOOKS = 'override snapshot(): unknown { return 1; } override restore(): void {}';
 
 export const ROWS: readonly Row[] = [
   { claim: 'nothing changed', before: PUT, after: PUT, changes: [] },
@@ -220,12 +219,6 @@ export const ROWS: readonly Row[] = [
     changes: ['code-not-kept Store', 'field-dropped Store.count'],
   },
   {
-    claim: 'a field cannot become derived',
-    before: `${PUT} count = 0;`,
-    after: `${PUT} @derived count = 0; override restored(): void { this.count = 0; }`,
-    changes: ['code-not-kept Store', 'field-dropped Store.count'],
-  },
-  {
     claim: 'the type of a field cannot change',
     before: `${PUT} readonly entries = new Map<string, number>();`,
     after: `${PUT} readonly entries = new Map<string, string>();`,
@@ -248,18 +241,6 @@ export const ROWS: readonly Row[] = [
     before: `${PUT} a = 1; b = 1;`,
     after: `${PUT} b = 1; a = 1;`,
     changes: [],
-  },
-  {
-    claim: 'a class cannot add snapshot() and restore() at the same version',
-    before: `${PUT} a = 1;`,
-    after: `${PUT} a = 'x'; ${HOOKS}`,
-    changes: ['code-not-kept Store', 'field-changed Store.snapshot()'],
-  },
-  {
-    claim: 'a class cannot remove snapshot() and restore()',
-    before: `${PUT} a = 1; ${HOOKS}`,
-    after: `${PUT} a = 1;`,
-    changes: ['code-not-kept Store', 'field-changed Store.snapshot()'],
   },
   {
     claim: 'a machine may be renamed',

@@ -14,7 +14,7 @@ import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { Workspace } from './workspace.js';
 
-const IMPORTS = `import { cmd, derived, event, field, qry, rpc, RpcService, signal, StateMachine, sub, Workflow, workflow } from 'decoraft';\n`;
+const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, signal, StateMachine, sub, Workflow, workflow } from 'decoraft';\n`;
 
 const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
 

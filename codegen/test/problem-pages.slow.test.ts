@@ -66,7 +66,7 @@ describe('docs/reference/problems', () => {
 });
 
 const IMPORTS = `import {
-  cmd, derived, event, field, index, qry, ref, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
+  cmd, event, field, index, qry, ref, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
   type Secret, table, type Unchecked, signal, type Steps, Workflow, workflow,
 } from 'decoraft';
 `;

@@ -34,7 +34,6 @@ const RUN = '@workflow *run() {}';
 /** Members of a class, and a part of the problem that they cause. */
 const REFUSED = [
   [`${RUN} rows = table<string, number>();`, 'not allowed in a workflow'],
-  [`${RUN} @derived cache = 0; `, 'not allowed in a workflow'],
   [`${RUN} @sub onDone = event<() => number>();`, 'not allowed in a workflow'],
   [`${RUN} $count = 0;`, 'belongs to `Workflow`'],
   [`${RUN} query = '';`, 'belongs to `Workflow`'],
@@ -57,7 +56,7 @@ function generate(bodies: readonly string[], otherClasses = '') {
       'utf8',
     ),
     'flows.machine.ts': `${classes.join('\n')}
-      import { cmd, derived, event, field, qry, signal, StateMachine, sub, table } from 'decoraft';
+      import { cmd, event, field, qry, signal, StateMachine, sub, table } from 'decoraft';
       import { type Steps, Workflow, workflow } from 'decoraft';
       ${otherClasses}
       function* help(): Steps<void> {}

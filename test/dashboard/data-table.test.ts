@@ -7,7 +7,7 @@ import type { PageTable } from '../../packages/decoraft/src/dashboard/pages.js';
 import { EntityLog } from '../state-machine/entities/entity-log.js';
 import { Ranked, Score } from '../state-machine/indexes/scores.js';
 import { Customer } from '../state-machine/operator/generated/operations.js';
-import { defineRelease } from '../support/releases.js';
+import { defineMigration } from '../support/releases.js';
 
 const INVOICES = ['things', 'u100', 'invoices'];
 const CARDS = ['things', 'u100', 'cards'];
@@ -86,11 +86,12 @@ describe('a table of customers', () => {
 
 it('reports an index that is being built, and an entity that cannot wake', async () => {
   class Picky extends Ranked {
-    override restored(): void {
-      if (this.total() === 1) throw new Error('too low');
+    override migrate({ points }: { points: number[] }): object {
+      if (points[0] === 1) throw new Error('too low');
+      return {};
     }
   }
-  defineRelease(Picky, Score);
+  defineMigration(Picky, Score);
   const log = createLog(Picky);
   log.deploy(Score);
   for (let at = 1; at <= 125; at++) log.call('add', `s${at}`, at);

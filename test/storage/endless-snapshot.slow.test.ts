@@ -1,9 +1,8 @@
-import { defineOperations } from 'decoraft/generated/server';
-import { type Dialer, splitFrames } from 'decoraft/internal/rpc';
-import { afterEach, beforeEach, expect, it } from 'vitest';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { decodeValue, type Dialer, encodeValue, splitFrames } from 'decoraft/internal/rpc';
+import { Replica } from 'decoraft/internal/state-machine';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import type { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { TABLE } from '../../examples/counter/src/generated/counter.table.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
@@ -13,21 +12,20 @@ let reasons: unknown[];
 let hanging: Counter | undefined;
 let isCut: boolean;
 
-class SlowCounter extends Counter {
-  override *snapshot(): Generator<number | Uint8Array> {
-    const isEndless = hanging === this;
-    if (isEndless) hanging = undefined;
-    yield this.current();
-    // With a smaller state, each command would run this method too.
-    yield new Uint8Array(20_000);
-    if (isEndless) for (;;) yield new Uint8Array(32 * 1024);
-  }
-
-  override restore([value]: Iterable<number>): void {
-    Object.assign(this, { value });
-  }
+/** Makes the next view of {@link hanging} endless, like that of a state that is too large for its node. */
+function slowDownViews(): void {
+  const { views } = new Replica({ encode: encodeValue, decode: decodeValue });
+  const prototype = Object.getPrototypeOf(views) as typeof views;
+  const open = Reflect.get(prototype, 'open');
+  const spy = vi.spyOn(prototype, 'open').mockImplementation(function (this: typeof views, machine) {
+    const view = open.call(this, machine);
+    if (machine.instance !== hanging) return view;
+    hanging = undefined;
+    view.source.next = () => new Uint8Array(32 * 1024);
+    return view;
+  });
+  onTestFinished(() => spy.mockRestore());
 }
-defineOperations(SlowCounter, TABLE);
 
 /** Drops Raft's messages to `c` while {@link isCut}. */
 function createDialer(_id: string, network: Dialer): Dialer {
@@ -52,13 +50,13 @@ beforeEach(async () => {
   cluster = await VirtualCluster.start(
     { snapshotEntries: 20, snapshotTailEntries: 2, stateCheckEntries: 2 },
     {
-      machine: () => new SlowCounter(),
       dialer: createDialer,
       logger: { log: (_level, _message, fields) => void reasons.push(fields?.['reason']) },
     },
   );
   counter = new CounterClient(await cluster.connect(), 'counter');
   await cluster.leadBy('a');
+  slowDownViews();
   hanging = cluster.machine('c');
   await add(50);
 });

@@ -159,17 +159,17 @@ describe('a follower that needs a snapshot', () => {
     const errors: unknown[] = [];
     const raft = cluster.node('c');
     raft.on('failed', (error) => errors.push(error));
-    const machines: { restored?: () => void } = Counter.prototype;
-    machines.restored = () => {
+    const machines: { $rebuildIndexes?: () => void } = Counter.prototype as object;
+    machines.$rebuildIndexes = () => {
       throw new RangeError('too large for this machine');
     };
-    onTestFinished(() => void delete machines.restored);
+    onTestFinished(() => void delete machines.$rebuildIndexes);
     await cluster.until('it has ended', () => errors.length > 0);
     expect(errors).toMatchObject([{ code: 'Internal' }]);
     expect(String(errors[0])).toContain('too large for this machine');
     expect(raft.log?.snapshot()?.index).toBeGreaterThan(50);
     await cluster.stopNode('c');
-    delete machines.restored;
+    delete machines.$rebuildIndexes;
     await cluster.startNode('c');
     const leader = await cluster.leader();
     await cluster.until(

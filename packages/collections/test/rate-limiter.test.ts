@@ -65,7 +65,7 @@ it('a limiter that has filled the machine does not starve another', { tags: 'slo
   const limits = testMachine(machine);
   // A million commands would take a minute.
   Object.assign(machine, { usages });
-  machine.restored();
+  machine['$rebuildIndexes']();
   const take = (key: string) =>
     limits.take(key, { algorithm: 'token-bucket', limit: 1, windowMs: 1_000 }, 1, 0);
   expect(() => take('["api",1000]new')).toThrow('["api",1000] has 1000000 of 1000000 active keys');

@@ -137,13 +137,12 @@ export class Sheet extends StateMachine {
 }`;
 
 const NODE = `import { entities, startNode } from 'decoraft/server';
-import { Cart, Hooked, Menu, Note, Order, Sheet, Tag, Till } from './generated/operations.js';
+import { Cart, Hooked, Note, Order, Sheet, Tag, Till } from './generated/operations.js';
 
 const [id, dataDir, peers = '{}', more = '{}'] = process.argv[4]?.startsWith('{') ? process.argv.slice(2) : [];
 const machines = {
   till: new Till(),
   note: new Note(),
-  menu: new Menu(),
   carts: entities(Cart),
   hooked: entities(Hooked),
   orders: entities(Order),
@@ -154,7 +153,7 @@ const machines = {
 const { raft } = await startNode({ id, dataDir, peers: JSON.parse(peers), machines, ...JSON.parse(more) });
 process.on('SIGUSR2', () => console.log('state', raft.appliedIndex, raft.stateHash));`;
 
-const CLIENTS = ['cart', 'hooked', 'menu', 'note', 'order', 'sheet', 'tag', 'till']
+const CLIENTS = ['cart', 'hooked', 'note', 'order', 'sheet', 'tag', 'till']
   .map((name) => `export * from './generated/${name}.client.js';`)
   .join('\n');
 

@@ -35,9 +35,6 @@ const PLACES = {
   'access rule of an index': (bug, { user }) =>
     getError(app.entities(user, 'Cart').byName({ prefix: [bug], limit: 1 })),
   schema: (bug, { cart }) => getError(cart.addChecked(bug)),
-  'snapshot()': (bug, { key }) => getError(getHooked(backend, key).arm('snapshot', bug)),
-  'restore()': (bug, { key }) => getError(getHooked(backend, key).arm('restore', bug)),
-  'restored()': (bug, { key }) => getError(getHooked(backend, key).arm('restored', bug)),
   async 'sessionEnded()'(bug, { key }) {
     const client = await cluster.connect();
     await getHooked(client, key).arm('sessionEnded', bug);
@@ -77,11 +74,6 @@ it('a bug fails one call in each place, without a restart', async () => {
     await getError(cart.getLazily('loop'));
     await noteTerm();
     await getError(cart.throwLazily('loop'));
-    // The query is stopped after it has put one of two prices into a cache.
-    const menu = app.single(backend, 'Menu').with({ consistency: 'linearizable' });
-    await noteTerm();
-    await getError(menu.read('loop'));
-    expect(await menu.count()).toBe(2);
     expect(cluster.restartCount).toBe(0);
   });
 });

@@ -39,7 +39,7 @@ export class BuggyApp {
     await this.project.bundle('node.ts', 'node');
   }
 
-  single(cluster: Cluster, type: 'Menu' | 'Note' | 'Till'): AppClient {
+  single(cluster: Cluster, type: 'Note' | 'Till'): AppClient {
     return new this.#clients[`${type}Client`]!(cluster, type.toLowerCase()).with(PATIENT);
   }
 

@@ -1,4 +1,4 @@
-import { cmd, event, StateMachine, sub, table } from 'decoraft';
+import { cmd, event, ref, StateMachine, sub, table } from 'decoraft';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -11,6 +11,8 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { defineOperations, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
+import { EntityLog } from '../../state-machine/entities/entity-log.js';
+import { defineRelease } from '../../support/releases.js';
 
 /** @param input Stands for anything that is not in the log. It is 0 on one replica, and 1 on the other. */
 type Command = (self: Plain, input: number) => unknown;
@@ -24,6 +26,7 @@ class Plain extends StateMachine {
   map = new Map([0, 1].map((key) => [key, { count: 0 }]));
   set = new Set([{ count: 0 }, { count: 0 }]);
   frozen = Object.freeze([{ count: 0 }, { count: 0 }]);
+  byObject = new Map(this.list.map((key) => [key, { count: 0 }]));
   document = { text: '' };
   date = new Date(5);
   bytes = new Uint8Array(2);
@@ -35,7 +38,9 @@ class Plain extends StateMachine {
     return running(this);
   }
 
-  @cmd receive(_value: number): void {}
+  @cmd receive(value: number): void {
+    for (let key = 0; key < 600; key++) this.map.set(key, { count: key === 300 ? value : 0 });
+  }
 
   remind(delayMs: number, value: number): void {
     this.schedule(delayMs, 'receive', value);
@@ -78,6 +83,8 @@ function fail(message: string, code?: string): never {
   throw Object.assign(new Error(message), { code });
 }
 
+const LONG = 'x'.repeat(2 ** 23);
+
 const DIFFERENT: Record<string, Command> = {
   'a result': (_, input) => input,
   'an outcome': (_, input) => void (input && fail('no')),
@@ -110,6 +117,15 @@ const DIFFERENT: Record<string, Command> = {
     for (let line = 0; line < 20_000; line++) self.document.text += 'x'.repeat(100);
     self.document.text += input;
   },
+  'a string between two long ones': (self, input) => void (self.any = [LONG, `id ${input}`, LONG]),
+  'a string between two long ones, without an undo log': (self, input) => {
+    self.any = [LONG, `id ${input}`, LONG];
+    Object.freeze(self.record);
+  },
+  'a named property of an array': (self, input) => void (self.any = Object.assign([1], { input })),
+  'the choice by a key that is an object': (self, input) =>
+    void (self.byObject.get(self.list[input]!)!.count = 1),
+  'a write deep in another entity': (_, input) => ref(Plain, 'receivers', 'other').receive(input),
   'a deleted property': (self, input) => void delete self.record[input],
   'a deleted entry': (self, input) => void self.map.delete(input),
   'a cleared map': (self, input) => void (input && self.map.clear()),
@@ -141,4 +157,20 @@ describe.each<[string, () => StateMachine, string[]]>([
   it.each(Object.entries(HARMLESS))('ignores %s', (_name, command) => {
     expect(countDigests(command)).toBe(1);
   });
+});
+
+it('the digest covers the initial value of a field that a release adds', () => {
+  const digests = [0, 0, 1].map((input) => {
+    class First extends Plain {}
+    class Second extends First {
+      added = input;
+    }
+    defineRelease(First);
+    defineRelease(Second, First);
+    const log = new EntityLog(Second);
+    log.deploy(First);
+    log.deploy(Second);
+    return log.replica.digest.value;
+  });
+  expect(new Set(digests).size).toBe(2);
 });

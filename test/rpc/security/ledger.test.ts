@@ -111,7 +111,7 @@ class Courier extends StateMachine {
   }
 }
 
-for (const Class of [Plain, Cached, Hooked, Rows])
+for (const Class of [Plain, Rows])
   defineOperations(
     Class,
     `\nmachine ${Class.name}\ncmd set(key: string, text: string): void\ncmd delete(key: string): void\n`,
@@ -248,8 +248,7 @@ test('timers that wait for their users stay on disk, and those of another user p
 class UserLog extends GroupLog {
   constructor() {
     const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-    for (const Class of [Plain, Cached, Hooked, Rows, Pile, Tangle])
-      replica.register(Class.name.toLowerCase(), new Class());
+    for (const Class of [Plain, Rows, Pile, Tangle]) replica.register(Class.name.toLowerCase(), new Class());
     replica.register('map', new ReplicatedMap());
     replica.register('couriers', entities(Courier));
     replica.register('hoards', entities(Hoard));

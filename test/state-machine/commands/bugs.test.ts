@@ -20,7 +20,7 @@ describe('the error of testMachine begins with the line of a bug', () => {
     expect(testMachine(entities(Faulty)).get('a')[method]).toThrow(WITH_LINE);
   });
 
-  it.each(['timer', 'message', 'index', 'restored', 'sessionEnded'])('in %s', (part) => {
+  it.each(['timer', 'message', 'index', 'sessionEnded'])('in %s', (part) => {
     const faulty = testMachine(entities(Faulty), { name: 'faulty' });
     expect(() => {
       faulty.get('a').damage(part);

@@ -29,7 +29,7 @@ it.each<[string, (log: EntityLog) => unknown]>([
   ['creation', (log) => KEYS.map((key) => log.call('add', `new ${key}`, 'nothing'))],
   ['query', (log) => KEYS.map((key) => log.query('count', key))],
   ['migration', (log) => log.append({ kind: 'advance-time' })],
-])('the cache counts derived binary data after a %s', (_name, wakeAll) => {
+])('the cache counts initial binary data after a %s', (_name, wakeAll) => {
   const log = fill();
   log.activate(2);
   wakeAll(log);

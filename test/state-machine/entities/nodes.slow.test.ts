@@ -134,15 +134,6 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   expect(await restarted.list()).toEqual(['the text of damaged', 'again']);
 });
 
-it('a command fails if its entity could not wake afterwards, and the node continues', async () => {
-  const onFatal = vi.fn();
-  const { rooms } = await start({ onFatal });
-  await expect(rooms.get('ill').post('poison')).rejects.toThrow('poisoned');
-  for (const key of ['ill', 'b', 'c', 'ill']) await rooms.get(key).post('fine');
-  expect(await rooms.get('ill').list()).toEqual(['fine', 'fine']);
-  expect(onFatal).not.toHaveBeenCalled();
-});
-
 it('the client of a single machine cannot pass its first argument as a key', async () => {
   const { cluster } = await start();
   await expect(new RoomClient(cluster, 'rooms').post('lobby')).rejects.toThrow('Client.entities(…)');

@@ -19,7 +19,7 @@ function createLog(type: new () => StateMachine, oldType = type): MachineLog {
 
 // The last two sort differently by code units and by code points.
 const key = fc.constantFrom('a', 'ab', 'b', '\uFEFF', '\uFFFD', '😀');
-const text = fc.constantFrom('hello', 'forbidden', 'regret', 'poison');
+const text = fc.constantFrom('hello', 'forbidden', 'regret');
 const step = fc.oneof(
   fc.tuple(fc.constant('post'), key, text),
   fc.tuple(fc.constantFrom('enter', 'forget', 'close', 'describe'), key),
@@ -44,7 +44,6 @@ it('replicas agree, whichever entities sleep, and open snapshots do not change',
             session = log.open();
           }
         } catch (thrown) {
-          if (String(thrown).includes('poisoned')) continue;
           if (!(thrown instanceof Refused && thrown.code === 'CommandRejected')) throw thrown;
         }
       }

@@ -88,9 +88,11 @@ describe('an index', () => {
   });
 
   it('says that it lacks entities whose code throws, until they are repaired', () => {
+    let isRepaired = false;
     class Picky extends Ranked {
-      override restored(): void {
-        if (this.total() === 1) throw new Error('cannot wake');
+      override migrate(): object {
+        if (this.key === 's1' && !isRepaired) throw new Error('cannot wake');
+        return {};
       }
 
       override ranking() {
@@ -98,10 +100,8 @@ describe('an index', () => {
         return super.ranking();
       }
     }
-    class Repaired extends Picky {
-      override restored(): void {}
-    }
-    defineRelease(Picky, Score);
+    class Repaired extends Picky {}
+    defineMigration(Picky, Score);
     defineRelease(Repaired, Picky);
     const log = new ScoreLog(Repaired, Score, 3);
     log.deploy(Picky);
@@ -111,6 +111,7 @@ describe('an index', () => {
     expect(log.replica.indexes.describeProblems()).toEqual([expect.stringContaining('lacks "s1", "s2";')]);
     expect(log.call('add', 's3', -1)).toContain('no rank');
     log.call('add', 's2', 2);
+    isRepaired = true;
     log.deploy(Repaired);
     log.sweep();
     expect([log.list(), log.query('total', 's3')]).toEqual([[1, 3, 4], 3]);

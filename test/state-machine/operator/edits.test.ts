@@ -51,7 +51,7 @@ function callInternal(machine: string, name: string, ...args: unknown[]): Promis
   );
 }
 
-it('edits an entity in a part, with its derived field, its index and its live query', async () => {
+it('edits an entity in a part, with its index and its live query', async () => {
   const tabs = IndexedTabClient.entities((await cluster.connect()).group('chat'), 'tabs');
   await cluster.during(tabs.get(MOVES).add('tea', 3));
   const total = tabs.get(MOVES).live.getTotal();
@@ -81,7 +81,6 @@ it.each([
   ['bar/items/tea/cents', '2', '5', 'has changed to 3'],
   ['bar/items/tea/cents', '3', '"5"', 'a number'],
   ['bar/items/tea/cents', '3', 'five', 'is not JSON'],
-  ['bar/items/tea/cents', '3', '-1', 'the total is negative'],
   ['bar/items/tea', '{"cents":3}', '{"cents":3,"dew":1}', 'does not declare'],
   ['bar/items/tea/__proto__', '{}', '{}', 'is gone'],
   ['bar/payment/kind', '"cash"', '"card"', 'InvalidArgument'],

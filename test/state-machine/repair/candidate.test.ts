@@ -360,16 +360,20 @@ describe('a repair', () => {
   });
 
   it('changes nothing if the active code refuses the state, or if the bytes are invalid', async () => {
+    let isBroken = false;
     class Strict extends BadAccount {
-      override restored(): void {
-        if (this.cents === 5) throw new Error('odd');
+      constructor() {
+        super();
+        if (isBroken) throw new Error('odd');
       }
     }
     defineRelease(Strict, BadAccount);
     const bank = new Bank(Strict);
     bank.run('deposit', 'ada', 5);
     const found = await bank.find(1, 1, Strict);
+    isBroken = true;
     expect(() => bank.repair(found)).toThrow('odd');
+    isBroken = false;
     expect(() => bank.repair(found, { record: Uint8Array.of(1) })).toThrow('format');
     expect(() => bank.repair(found, { machine: machineId('bank') })).toThrow('no entities');
     expect(bank.read('ada')).toMatchObject({ cents: 4, lines: [4] });

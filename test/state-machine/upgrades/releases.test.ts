@@ -1,6 +1,6 @@
 import * as decoraft from 'decoraft';
 import * as forGeneratedCode from 'decoraft/generated/server';
-import { cmd, derived, StateMachine } from 'decoraft';
+import { cmd, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { machineId } from 'decoraft/internal/protocol';
 import { simulate } from 'decoraft/testing';
@@ -84,17 +84,15 @@ describe('three nodes', () => {
     };
   }
 
-  it('run the recorded arguments of a constructor until all have the same new ones', async () => {
+  it('keep the values from the first arguments of a constructor, whatever each passes later', async () => {
     class Source extends StateMachine {
-      @derived private readonly step: number;
+      private readonly step: number;
       private count = 0;
 
       constructor(step: number) {
         super();
         this.step = step;
       }
-
-      override restored(): void {}
 
       @cmd add(): number {
         return (this.count += this.step);
@@ -108,7 +106,7 @@ describe('three nodes', () => {
     expect(await run('add')).toBe(2);
     await expectAgreement();
     await deploy('c', () => new Stepper(10));
-    expect(await run('add')).toBe(12);
+    expect(await run('add')).toBe(3);
     await expectAgreement();
     await expect(deploy('c', () => new Source(10))).rejects.toThrow('takes arguments');
   });

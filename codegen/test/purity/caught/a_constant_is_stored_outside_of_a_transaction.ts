@@ -1,7 +1,6 @@
-// expect: impure-shared at line 15
-// expect: impure-shared at line 23
-// expect: impure-shared at line 28
-// expect: impure-shared at line 36
+// expect: impure-shared at line 14
+// expect: impure-shared at line 22
+// expect: impure-shared at line 27
 import { cmd, StateMachine } from 'decoraft';
 
 const DEFAULTS = { title: 'New', members: [] as string[] };
@@ -26,13 +25,5 @@ export class Shared2 extends StateMachine {
 
   @cmd translate(language: string): void {
     this.team.title = TITLES[language] ?? DEFAULTS.title;
-  }
-
-  override snapshot(): unknown {
-    return this.team;
-  }
-
-  override restore(team: Partial<typeof DEFAULTS>): void {
-    this.team = { ...DEFAULTS, ...team };
   }
 }

@@ -8,7 +8,8 @@ export class Random5 extends StateMachine {
     this.cards.sort(() => Math.random() - 0.5);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.shuffle();
   }
 }

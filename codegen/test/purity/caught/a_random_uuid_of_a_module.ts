@@ -9,7 +9,8 @@ export class Random8 extends StateMachine {
     this.id = identity();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.name();
   }
 }

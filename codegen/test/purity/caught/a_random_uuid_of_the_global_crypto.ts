@@ -9,7 +9,8 @@ export class Random7 extends StateMachine {
     return this.id;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.name();
   }
 }

@@ -10,7 +10,8 @@ export class Allow4 extends StateMachine {
     this.at = at + Date.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -8,7 +8,8 @@ export class Allow2 extends StateMachine {
     this.at = Date.now(); // decoraft-allow impure-clock:
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

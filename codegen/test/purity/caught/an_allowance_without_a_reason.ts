@@ -9,7 +9,8 @@ export class Allow1 extends StateMachine {
     this.at = Date.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -9,7 +9,8 @@ export class Random9 extends StateMachine {
     this.salt = crypto.randomBytes(8).toString('hex');
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.name();
   }
 }

@@ -8,7 +8,8 @@ export class Random1 extends StateMachine {
     this.dice = Math.floor(Math.random() * 6);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

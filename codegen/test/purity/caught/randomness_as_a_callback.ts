@@ -8,7 +8,8 @@ export class Random6 extends StateMachine {
     this.dice = Array.from({ length: count }, Math.random);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll(1);
   }
 }

@@ -9,7 +9,8 @@ export class Random22 extends StateMachine {
     this.dice = seed;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

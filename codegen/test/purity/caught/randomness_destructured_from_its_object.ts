@@ -10,7 +10,8 @@ export class Random2 extends StateMachine {
     this.dice = random();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

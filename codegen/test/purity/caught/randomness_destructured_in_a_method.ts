@@ -9,7 +9,8 @@ export class Random3 extends StateMachine {
     this.dice = floor(next() * 6);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

@@ -10,7 +10,8 @@ export class Random20 extends StateMachine {
     this.dice = M.floor(M.random() * 6);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

@@ -8,7 +8,8 @@ export class Random10 extends StateMachine {
     this.dice = Reflect.apply(Math.random, undefined, []);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

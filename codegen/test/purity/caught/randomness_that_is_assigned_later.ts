@@ -10,7 +10,8 @@ export class Random21 extends StateMachine {
     this.dice = next();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll([]);
   }
 }

@@ -8,7 +8,8 @@ export class Random4 extends StateMachine {
     this.dice = Math?.['random']?.() ?? 0;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.roll();
   }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 16
+// expect: impure-clock at line 17
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock13 extends StateMachine {
@@ -8,7 +8,8 @@ export class Clock13 extends StateMachine {
     this.at = later(5);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -8,7 +8,8 @@ export class Clock12 extends StateMachine {
     this.at = at;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

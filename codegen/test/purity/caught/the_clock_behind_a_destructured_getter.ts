@@ -13,7 +13,8 @@ export class Clock42 extends StateMachine {
     this.at = now;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

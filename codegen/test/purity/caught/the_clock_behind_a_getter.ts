@@ -12,7 +12,8 @@ export class Clock14 extends StateMachine {
     this.at = this.now;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -14,7 +14,8 @@ export class Clock51 extends StateMachine {
     this.at = times.now;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -12,7 +12,8 @@ export class Clock15 extends StateMachine {
     this.touched = 3;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

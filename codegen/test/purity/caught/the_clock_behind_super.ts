@@ -19,7 +19,8 @@ export class Clock20 extends Timed {
     this.mark();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -12,7 +12,8 @@ export class Clock44 extends StateMachine {
     this.at = stamp.call(undefined, 3);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -14,7 +14,8 @@ export class Clock18 extends Stamped {
     this.stamp();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

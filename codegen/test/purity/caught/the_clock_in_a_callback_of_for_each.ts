@@ -10,7 +10,8 @@ export class Clock21 extends StateMachine {
     });
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch([]);
   }
 }

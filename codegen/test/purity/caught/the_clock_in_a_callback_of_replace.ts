@@ -8,7 +8,8 @@ export class Clock50 extends StateMachine {
     this.line = text.replace(/now/g, () => String(Date.now()));
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.write('');
   }
 }

@@ -16,7 +16,8 @@ export class Clock27 extends StateMachine {
     return receipt.name;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch('');
   }
 }

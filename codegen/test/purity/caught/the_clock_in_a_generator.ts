@@ -1,4 +1,4 @@
-// expect: impure-clock at line 17
+// expect: impure-clock at line 18
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock26 extends StateMachine {
@@ -8,7 +8,8 @@ export class Clock26 extends StateMachine {
     this.times.push(...ticks(2));
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

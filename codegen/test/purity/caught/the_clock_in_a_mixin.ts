@@ -19,7 +19,8 @@ export class Clock56 extends Stamped(StateMachine) {
     this.stamp();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

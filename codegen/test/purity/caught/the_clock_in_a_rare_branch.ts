@@ -18,7 +18,8 @@ export class Clock23 extends StateMachine {
     }
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

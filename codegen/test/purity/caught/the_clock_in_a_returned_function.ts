@@ -10,7 +10,8 @@ export class Clock46 extends StateMachine {
     this.at = clockOf(3)();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -14,7 +14,8 @@ export class Clock28 extends StateMachine {
     this.at = Times.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

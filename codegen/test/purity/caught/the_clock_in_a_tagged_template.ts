@@ -1,4 +1,4 @@
-// expect: impure-clock at line 17
+// expect: impure-clock at line 18
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock25 extends StateMachine {
@@ -8,7 +8,8 @@ export class Clock25 extends StateMachine {
     this.line = stamped`${text}!`;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.write('');
   }
 }

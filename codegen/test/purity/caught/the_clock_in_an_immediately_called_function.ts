@@ -15,7 +15,8 @@ export class Clock52 extends StateMachine {
     })();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

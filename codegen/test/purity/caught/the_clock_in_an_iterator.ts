@@ -14,7 +14,8 @@ export class Clock41 extends StateMachine {
     for (const time of new Ticks()) this.times.push(time);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 20
+// expect: impure-clock at line 21
 import { cmd, StateMachine } from 'decoraft';
 
 abstract class Template extends StateMachine {
@@ -10,7 +10,8 @@ abstract class Template extends StateMachine {
 
   protected abstract now(): number;
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -7,7 +7,8 @@ export class Clock55 extends Base {
     this.mark('a');
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -8,7 +8,8 @@ export class Clock22 extends StateMachine {
     this.at = apply(Date.now);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

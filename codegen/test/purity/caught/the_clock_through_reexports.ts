@@ -10,7 +10,8 @@ export class Clock49 extends StateMachine {
     this.at = doors.clock.now() + doors.default(1);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

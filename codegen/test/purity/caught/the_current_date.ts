@@ -8,7 +8,8 @@ export class Clock5 extends StateMachine {
     this.at = new Date();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -9,7 +9,8 @@ export class Clock6 extends StateMachine {
     this.at = new (Date);
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -10,7 +10,8 @@ export class Clock9 extends StateMachine {
     this.at = new Calendar().getTime();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

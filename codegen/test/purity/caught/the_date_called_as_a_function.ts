@@ -8,7 +8,8 @@ export class Clock7 extends StateMachine {
     this.at = Date();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -8,7 +8,8 @@ export class Clock8 extends StateMachine {
     this.at = globalThis['Date']['now']();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

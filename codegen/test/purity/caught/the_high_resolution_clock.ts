@@ -8,7 +8,8 @@ export class Clock54 extends StateMachine {
     this.at = process.hrtime.bigint();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -9,7 +9,8 @@ export class Clock11 extends StateMachine {
     this.took += performance.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

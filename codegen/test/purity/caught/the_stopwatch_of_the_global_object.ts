@@ -10,7 +10,8 @@ export class Clock10 extends StateMachine {
     this.took = stopwatch.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -9,7 +9,8 @@ export class Clock1 extends StateMachine {
     return this.at;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

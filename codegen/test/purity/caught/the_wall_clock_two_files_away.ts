@@ -9,7 +9,8 @@ export class Clock3 extends StateMachine {
     this.at = near();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

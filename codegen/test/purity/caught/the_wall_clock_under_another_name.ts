@@ -10,7 +10,8 @@ export class Clock4 extends StateMachine {
     this.at = now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

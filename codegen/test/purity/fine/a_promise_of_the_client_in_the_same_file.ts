@@ -6,14 +6,6 @@ export class FineAwait1 extends StateMachine {
   @cmd set(value: number): void {
     this.value = value;
   }
-
-  override restore(state: Iterable<number>): void {
-    for (const value of state) this.value = value;
-  }
-
-  override *snapshot(): Generator<number> {
-    yield this.value;
-  }
 }
 
 export async function main(set: (value: number) => Promise<void>): Promise<void> {

@@ -10,7 +10,8 @@ export class FineClock15 extends StateMachine {
     void (Date.now() - before); // decoraft-allow impure-clock: only measured, never kept
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -8,7 +8,8 @@ export class FineClock16 extends StateMachine {
     measure(() => (this.calls += 1));
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -20,7 +20,8 @@ export class Clock47 extends StateMachine {
     this.at = clock.now();
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -14,7 +14,8 @@ export class Clock40 extends StateMachine {
     this.line = `at ${new Stamp()}`;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.touch();
   }
 }

@@ -7,8 +7,6 @@ import type { Proposal, SessionId } from '../../src/protocol/index.js';
 import { cmd, defineOperations, type Replica, StateMachine } from '../../src/state-machine/index.js';
 import { decodeState, StateDecoder } from '../../src/state-machine/state/decoder.js';
 import { encodeState, StateEncoder } from '../../src/state-machine/state/encoder.js';
-import { decodeWhole, MachineDecoder } from '../../src/state-machine/state/machine-decoder.js';
-import { StreamSource } from '../../src/state-machine/state/state-source.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { graph, isSameGraph } from './graphs.js';
 import { applyTo } from './ledger.js';
@@ -182,22 +180,5 @@ describe('bytes that arrive in pieces of any size', () => {
     // The reference to object 101 precedes the empty contents of 101 objects.
     bytes[bytes.length - 4 * 102] = 102;
     expect(() => new StateDecoder(true).end(bytes)).toThrow('reference to a missing object 102');
-  });
-
-  it('decode to the same chunks of a stream, unless the last byte is missing', { tags: 'sampled' }, () => {
-    fc.assert(
-      fc.property(fc.array(graph, { minLength: 1, maxLength: 3 }), lengths, (chunks, length) => {
-        const source = new StreamSource(chunks.values(), 'things');
-        const bytes = concatBytes(chunks.map(() => source.next() as Uint8Array));
-        const decoder = new MachineDecoder();
-        for (const piece of split(bytes, length)) decoder.push(piece);
-        const part = decoder.end('things');
-        expect(
-          part.kind === 'stream' && chunks.every((chunk, at) => isSameGraph(part.chunks[at], chunk)),
-        ).toBe(true);
-        expect(() => decodeWhole(bytes.subarray(0, -1), 'things')).toThrow('Corrupted');
-      }),
-      { numRuns: scaled(100) },
-    );
   });
 });

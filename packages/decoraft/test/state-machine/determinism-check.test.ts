@@ -11,7 +11,6 @@ import {
 import {
   cmd,
   defineOperations,
-  derived,
   event,
   type NondeterministicCommand,
   qry,
@@ -68,13 +67,6 @@ class Impure extends StateMachine {
     throw new Error(`no ${++outside}`);
   }
 
-  /** The order of insertion is lost when a replica is restored. */
-  @cmd first(key: string): string | undefined {
-    this.items.set(key, { tags: [] });
-    this.order.push(key);
-    return this.order[0];
-  }
-
   override sessionEnded(session: SessionId): void {
     this.total = session + ++outside;
   }
@@ -86,7 +78,7 @@ defineOperations(
     ...Object.fromEntries(
       ['result', 'field', 'clock', 'dice', 'waits', 'fails'].map((name) => [name, ['cmd']]),
     ),
-    ...Object.fromEntries(['deep', 'tells', 'first'].map((name) => [name, ['cmd', text]])),
+    ...Object.fromEntries(['deep', 'tells'].map((name) => [name, ['cmd', text]])),
   }),
 );
 
@@ -94,7 +86,7 @@ defineOperations(
 class Pure extends StateMachine {
   private readonly items = new Map<string, { readonly at: number; readonly chance: number }>();
   private readonly timers: TimerId[] = [];
-  private names: readonly string[] = [];
+  protected names: readonly string[] = [];
   private ringing = 0;
   private readonly label: string = 'pure';
 
@@ -240,12 +232,6 @@ describe('a nondeterministic command, in development', () => {
     expect(run.found).toHaveLength(1);
   });
 
-  it('is reported if only a restored replica would differ', () => {
-    const run = new Run(new Impure());
-    expect(['b', 'a', 'c'].map((key) => run.command('first', key))).toEqual(['b', 'b', 'b']);
-    expect(run.found).toMatchObject([{ command: 'first', index: 4, first: '"b"', second: '"a"' }]);
-  });
-
   it('is reported in sessionEnded()', () => {
     const run = new Run(new Impure());
     run.apply({ kind: 'close-session', session: 1 as SessionId });
@@ -308,16 +294,14 @@ describe('a machine whose constructor has parameters', () => {
 class Throwing extends StateMachine {
   static made = 0;
   private total = 0;
-  @derived private isWhole = true;
 
-  override restored(): void {
-    if (!this.isWhole || this.total > 1) throw new Error('cannot be restored');
+  constructor() {
+    super();
+    if (++Throwing.made > 1) throw new Error('cannot be copied');
   }
 
   @cmd add(): number {
-    this.total += 1;
-    this.isWhole = true;
-    return ++outside > 0 ? this.total : 0;
+    return ++this.total;
   }
 
   @qry get(): number {
@@ -326,7 +310,7 @@ class Throwing extends StateMachine {
 }
 defineOperations(Throwing, createTable('Throwing', { add: ['cmd'], get: ['qry'] }));
 
-it('a machine that cannot be restored keeps working', () => {
+it('a machine that cannot be copied keeps working', () => {
   const run = new Run(new Throwing());
   expect([1, 2, 3, 4].map(() => run.command('add'))).toEqual([1, 2, 3, 4]);
   expect(run.found).toEqual([]);

@@ -118,7 +118,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'new entities share their initial values',
     focus: 'values',
     file: `${MACHINE}/features/entities/entity.ts`,
-    find: 'adoptState(machine, machine.name);',
+    find: 'else copyFields(instance, machine.name);',
     replace: '',
   },
   {

@@ -59,7 +59,7 @@ export const COLLECTIONS: readonly Mutation[] = [
     name: 'maps: the expiry of an entry starts no timer for the next one',
     focus: 'maps',
     file: MAP,
-    find: 'this.ensureTimer(this.expiries.after(time));',
+    find: 'this.ensureTimer(this.#expiries.after(time));',
     replace: '',
   },
   {

@@ -119,14 +119,6 @@ export const CONTAINMENT: readonly Mutation[] = [
     title: 'if it returns during a skip',
   },
   {
-    name: 'a fault in snapshot() stops the node',
-    file: `${HOST}/snapshots/snapshots.ts`,
-    find: "'ResourceExhausted'",
-    replace: "'Cancelled'",
-    test,
-    title: 'a fault in snapshot()',
-  },
-  {
     name: 'a long refusal of a culprit looks like a lack of a leader',
     file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
     find: 'mayBeApplied || !isTransient(error)',

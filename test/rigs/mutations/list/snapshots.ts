@@ -130,20 +130,4 @@ export const SNAPSHOTS: readonly Mutation[] = [
     find: ' - checker.countReportsAfter(index)',
     replace: '',
   },
-  {
-    name: 'a command does not test the own snapshot',
-    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
-    find: 'ownSnapshots.verify(this.machine)',
-    replace: 'void ownSnapshots',
-    test: 'test/project/own-snapshot.slow.test.ts',
-    title: 'refuses a command',
-  },
-  {
-    name: 'a switch needs the old snapshot',
-    file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',
-    find: 'index, encodeWithClass)',
-    replace: 'index)',
-    test: 'test/project/own-snapshot.slow.test.ts',
-    title: 'a corrected release',
-  },
 ];

@@ -15,7 +15,6 @@ const RECOVERABLE: ReadonlySet<string> = new Set([
   'DiskFull',
   'Overloaded',
   'Cancelled',
-  'ResourceExhausted',
 ]);
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;

@@ -244,10 +244,9 @@ export abstract class StateMachine {
    * If it throws, or its result does not have the types of the fields, the old state stays as it is: a single
    * machine keeps its old code, and an entity fails its calls. `decoraft release --repair` corrects that.
    *
-   * @param old The fields of the previous version, or the result of its {@link snapshot}: an array of chunks if
-   *   that streams. You may change it. Its generated type names the version.
-   * @returns The fields that change. The others keep their values, and new ones get their initial values. If the
-   *   class has {@link restore}, the argument for that. A new table takes its first rows from a Map.
+   * @param old The fields of the previous version. You may change them. Their generated type names the version.
+   * @returns The fields that change. The others keep their values, and new ones get their initial values. A new
+   *   table takes its first rows from a Map.
    * @example
    * ```ts
    * import type { ShowState1, ShowState2 } from './generated/show.state.js';

@@ -113,6 +113,6 @@ function getCaller(): EntityCaller {
   if (entities) return entities;
   throw new DecoraftError(
     'InvalidArgument',
-    'ref() only works in a command, a query or an access rule, and not in a constructor, an index, a migration, a snapshot hook or a workflow; move the call',
+    'ref() only works in a command, a query or an access rule, and not in a constructor, an index, a migration or a workflow; move the call',
   );
 }

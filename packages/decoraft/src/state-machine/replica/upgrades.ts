@@ -9,7 +9,7 @@ import {
   type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
 import type { GroupRows } from '../../rows/index.js';
-import { digestFields } from '../state/value-digest.js';
+import { digestFields, hashValue } from '../state/value-digest.js';
 import type { LiveResults } from './execution/live-queries.js';
 import { CallFailed, type UserCalls } from './execution/user-calls.js';
 import {
@@ -31,6 +31,7 @@ import {
 import type { RegisteredMachine } from './machines/registration.js';
 import { isWithdrawn, ReleaseHistory } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
+import { decodeMachineState } from '../state/machine-state.js';
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;
@@ -234,8 +235,20 @@ export class Upgrades {
     // The state comes from a constructor or a migration, which have no undo log.
     const digest = this.#options.calls.digest.running;
     if (from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
+    if (before) digest.addWord(hashValue(listAddedValues(runnable, before, table)));
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
     if (before) this.#options.tables.switched(before, table);
     return describeUpgrade(before, table, index);
   }
+}
+
+/** Returns the initial values of the fields that a release adds. Stored states receive them without a migration. */
+function listAddedValues(
+  runnable: RegisteredMachine,
+  before: ActivatedOperations,
+  after: ActivatedOperations,
+): readonly unknown[] {
+  const initial = decodeMachineState(runnable, runnable.initial);
+  const added = (after.fields ?? []).filter((field) => !before.fields?.includes(field));
+  return added.map((field) => initial[field]);
 }

@@ -37,7 +37,7 @@ import {
   ShallowCopy,
 } from './object-graph.js';
 import { interceptClones } from './structured-clone.js';
-import { digestWrites, getField, type Path, REMOVED, type Write } from './value-digest.js';
+import { digestWrites, getField, hashValue, type Path, REMOVED, type Write } from './value-digest.js';
 
 /** Reading this key from a proxy returns its handler. */
 const HANDLER = Symbol('decoraft.handler');
@@ -168,6 +168,11 @@ export class UndoLog implements Owner {
     const writes =
       pending.size > 0 ? this.#writes.filter((write) => !pending.has(getField(write))) : this.#writes;
     digestWrites(digest, writes, (object) => this.#findPath(object));
+  }
+
+  /** Returns what stands for the key of a Map in the path of its value. */
+  toPathKey(key: unknown): unknown {
+    return isReference(key) ? hashValue(key, (object) => this.#findPath(object)) : key;
   }
 
   #findPath(object: object): Handler<object> | undefined {
@@ -637,10 +642,10 @@ class CollectionHandler extends Handler<Collection> {
   read(key: unknown): unknown {
     const { log, target } = this;
     log.observer?.read(target, key);
-    if (this.#added?.has(key)) return log.wrap(this.#added.get(key), this, key);
-    return this.#isCleared || this.#deleted?.has(key)
-      ? undefined
-      : log.wrap((target as Map<unknown, unknown>).get(key), this, key);
+    const isAdded = this.#added?.has(key);
+    if (!isAdded && (this.#isCleared || this.#deleted?.has(key))) return undefined;
+    const value = (isAdded ? this.#added! : (target as Map<unknown, unknown>)).get(key);
+    return isReference(value) ? log.wrap(value, this, log.toPathKey(key)) : value;
   }
 
   write(key: unknown, value: unknown): Collection {

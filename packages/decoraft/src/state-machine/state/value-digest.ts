@@ -14,13 +14,14 @@ import {
   readSecret,
 } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
+import { isDense } from './before-images.js';
 import { Digest } from './digest.js';
 import { isState, type NamedMachine } from './machine-state.js';
 import { type Collection, getKind, isImmutable, isReference, type Properties } from './object-graph.js';
 
 /**
- * After this many characters, further strings only count by their lengths. A loop that appends to a string stores
- * each of its versions, and hashing all of them would take quadratic time.
+ * A loop that appends to a string stores each of its versions, and hashing all of them would take quadratic time. So
+ * beyond this many characters, only the last write to each place is hashed completely.
  */
 const MAX_CHARACTERS = 2 ** 23;
 /** Hashing this many bytes again is cheaper than remembering that they were hashed. */
@@ -75,15 +76,31 @@ type FindPath = (object: object) => Path | undefined;
 
 /** An object that was already stored counts by its path, so the cost does not depend on the size of the state. */
 export function digestWrites(digest: Digest, writes: readonly Write[], findPath: FindPath): void {
+  const walk = new ValueWalk(digest, findPath, MAX_CHARACTERS);
+  walk.addWrites(writes);
+  if (walk.isExhausted) new ValueWalk(digest, findPath).addWrites(keepLastWrites(writes));
+}
+
+/** Leaves out the writes that a later one has replaced. */
+function keepLastWrites(writes: readonly Write[]): readonly Write[] {
+  const laterKeys = new Map<Path | undefined, Set<unknown>>();
+  return writes.toReversed().filter(({ key, path }) => {
+    // The key of a splice is an array. It moves elements, so equal positions before and after it are different places.
+    if (Array.isArray(key)) laterKeys.delete(path);
+    const keys = laterKeys.get(path) ?? new Set();
+    const isReplaced = keys.has(key);
+    laterKeys.set(path, keys.add(key));
+    return !isReplaced;
+  });
+}
+
+/** With `findPath`, the objects of the state count by their paths, as in {@link digestWrites}. */
+export function hashValue(value: unknown, findPath?: FindPath): number {
+  const digest = new Digest();
   const walk = new ValueWalk(digest, findPath);
-  // The last writes come first, because they stay, and the walk limits its work.
-  for (let at = writes.length - 1; at >= 0; at--) {
-    const { key, path, value } = writes[at]!;
-    if (path) digest.addWord(hashPath(path));
-    walk.add(key);
-    walk.add(value);
-  }
+  walk.add(value);
   walk.finish();
+  return digest.value;
 }
 
 export function digestFields(digest: Digest, machine: NamedMachine): void {
@@ -94,13 +111,28 @@ export function digestFields(digest: Digest, machine: NamedMachine): void {
 class ValueWalk {
   readonly #digest: Digest;
   readonly #findPath: FindPath | undefined;
-  #charactersLeft = MAX_CHARACTERS;
+  #charactersLeft: number;
   /** The objects to visit, with their numbers. Created on first use: many commands store only primitives. */
   #objects: Map<object, number> | undefined;
 
-  constructor(digest: Digest, findPath?: FindPath) {
+  constructor(digest: Digest, findPath?: FindPath, maxCharacters = Infinity) {
     this.#digest = digest;
     this.#findPath = findPath;
+    this.#charactersLeft = maxCharacters;
+  }
+
+  /** Whether further strings only count by their lengths. */
+  get isExhausted(): boolean {
+    return this.#charactersLeft <= 0;
+  }
+
+  addWrites(writes: readonly Write[]): void {
+    for (const { key, path, value } of writes) {
+      if (path) this.#digest.addWord(hashPath(path));
+      this.add(key);
+      this.add(value);
+    }
+    this.finish();
   }
 
   addFields(machine: NamedMachine): void {
@@ -131,7 +163,7 @@ class ValueWalk {
 
   #addText(text: string): void {
     const digest = this.#digest.addWord(TAG.string);
-    if (this.#charactersLeft <= 0) return void digest.addWord(text.length);
+    if (this.isExhausted) return void digest.addWord(text.length);
     this.#charactersLeft -= text.length;
     digest.addText(text);
   }
@@ -181,11 +213,9 @@ class ValueWalk {
 
   #addElements(array: readonly unknown[]): void {
     this.#digest.addWord(TAG.array).addWord(array.length);
-    for (let at = array.length - 1; at >= 0; at--) {
-      // An array with holes may be far longer than its contents.
-      if (!(at in array)) return this.#addProperties(array as unknown as Properties);
-      this.add(array[at]);
-    }
+    // An array may have named properties, and one with holes may be far longer than its contents.
+    if (isDense(array)) for (const element of array) this.add(element);
+    else this.#addProperties(array as unknown as Properties);
   }
 
   #addEntries(collection: Collection): void {
@@ -215,7 +245,7 @@ function hashPath(path: Path): number {
   for (let at = unhashed.length - 1; at >= 0; at--) {
     const step = unhashed[at]!;
     digest.value = step.parent?.hash ?? 0;
-    step.hash = digest.addText(isReference(step.key) ? '' : String(step.key)).value;
+    step.hash = digest.addText(String(step.key)).value;
   }
   return path.hash!;
 }

@@ -150,7 +150,7 @@ export class ThirdLedger extends StateMachine {
   }
 }
 defineOperations(ThirdLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
-defineMigration(ThirdLedger, SecondLedger, { dropped: ['totals', 'ticks', 'over', 'isRestored'] });
+defineMigration(ThirdLedger, SecondLedger, { dropped: ['totals', 'ticks', 'over'] });
 
 /** Version 2 with a migration that fails for sums above 10. */
 export class StrictLedger extends SecondLedger {

@@ -90,7 +90,7 @@ describe('a group switches to another version at one entry', () => {
     applyAll(replica, [activate(new FirstLedger(), true), OPEN, add(3)]);
     expect(machine.totals.size).toBe(0);
     apply(replica, activate(new SecondLedger()));
-    expect(machine).toMatchObject({ isRestored: true, totals: new Map([['all', 3]]) });
+    expect(machine).toMatchObject({ totals: new Map([['all', 3]]) });
     const third = new ThirdLedger();
     applyAll(createReplica(third), [activate(new FirstLedger(), true), activate(new ThirdLedger())]);
     expect(third.fresh).toBe('new');

@@ -167,13 +167,9 @@ export class MachineRemovals implements Feature {
   #resetInstances(machine: MachineId): void {
     const { machines } = this.#core;
     const instances = machines.getInstances(machine);
-    try {
-      const install = instances.decode(machines.find(machine)!.active);
-      install();
-      instances.restored?.();
-    } catch {
-      // A hook has thrown. The fields are no longer state, and a new activation resets them again.
-    }
+    const install = instances.decode(machines.find(machine)!.active);
+    install();
+    instances.restored?.();
   }
 
   #save(): SectionData | undefined {

@@ -122,7 +122,8 @@ function hashAtOnce({ actual, candidate, key }: RemedyOptions): string {
 }
 
 function findObstacle({ actual, after, before, candidate, changed }: RemedyOptions): string | undefined {
-  if (after.kind === 'failed') return 'the candidate cannot read its state; correct the migration or hook';
+  if (after.kind === 'failed')
+    return 'the candidate cannot read its state; correct the migration or constructor';
   const active = actual.machines.activations.of(candidate.id)!;
   if (active.activated.version !== candidate.version)
     return 'the candidate has a migration that the cluster has not run; deploy it first';

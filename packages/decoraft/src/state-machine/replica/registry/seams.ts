@@ -257,7 +257,7 @@ export interface CommandMeter {
 export interface VerifiedTransaction extends BegunTransaction {
   /**
    * False after a run that has changed other entities, which a second run would find changed. Also false if a quota, a
-   * hook or a unique index has failed the command, because nothing checks those for a copy.
+   * quota or a unique index has failed the command, because nothing checks those for a copy.
    */
   readonly isRepeatable: boolean;
   /** Runs the method again on a copy of the instance, without an undo log. Its output has no effect. */

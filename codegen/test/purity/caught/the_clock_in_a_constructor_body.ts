@@ -1,4 +1,4 @@
-// expect: impure-clock at line 12
+// expect: impure-clock at line 13
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock31 extends StateMachine {
@@ -8,7 +8,8 @@ export class Clock31 extends StateMachine {
     return this.at;
   }
 
-  override restored(): void {
+  constructor() {
+    super();
     this.at = Date.now();
   }
 }
