@@ -135,7 +135,7 @@ groups:
           severity: critical
         annotations:
           summary: 'The replicas of group {{ $labels.group }} have differed. {{ $labels.cause }}'
-          description: 'A node that differs copies the acknowledged state by itself. Run `decoraft status`, and make the code that it names deterministic.'
+          description: 'A node that differs usually copies the right state by itself. Run `decoraft status`: it names the code to correct, or a decision that you must make.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#nodes-return-different-answers'
 
       - alert: DecoraftDiskSpaceLow

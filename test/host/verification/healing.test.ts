@@ -1,7 +1,7 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { findProblems } from '../../../packages/decoraft/src/console/index.js';
@@ -93,7 +93,12 @@ describe('a call that differs', () => {
     await charge(20);
     await expectEverywhere([10, 20]);
     const description = `till.charge in entry ${index} differed from its first run`;
-    expect(IDS.map(getDivergence)).toEqual([undefined, { index, description, isResolved: true }, undefined]);
+    expect(IDS.map(getDivergence)).toEqual([
+      undefined,
+      { index, description, rightIndex: index - 1, isResolved: true },
+      undefined,
+    ]);
+    await cluster.pass(300);
     expect(findProblems(cluster.node('a').groupStatus, undefined)).toEqual([
       `node b had diverged: ${description}`,
     ]);
@@ -186,6 +191,38 @@ describe('after all nodes have lost an input of a call', () => {
     for (const id of IDS) await cluster.stopNode(id);
     for (const id of IDS) await cluster.startNode(id);
     await expectEverywhere([10, 20]);
+  });
+});
+
+describe('accepting a state', () => {
+  it.each([
+    ['takes the node that was right for longest, although another is elected', undefined, [11, 20]],
+    ['takes the node that the operator names', 'c', [10, 20]],
+  ])('%s', async (_, keep, amounts) => {
+    await start();
+    fees = { a: 1, b: 1, c: 1 };
+    await charge(10);
+    await cluster.during(cluster.node('a').takeSnapshot());
+    await charge(20);
+    await cluster.pass(300);
+    for (const id of IDS) await cluster.stopNode(id);
+    fees = {};
+    for (const id of IDS) await cluster.startNode(id);
+    // Otherwise the others may copy the state of a, in the moment before it diverges too.
+    const offer = vi
+      .spyOn(cluster.node('a').groupStatus.node!.snapshots, 'offer')
+      .mockRejectedValue(new Error());
+    await cluster.pass(8_000, 25);
+    offer.mockRestore();
+    expect(listDiverged()).toEqual(IDS);
+    const elected = IDS.map((id) => cluster.node(id).groupStatus.node!).find(({ isElected }) => isElected)!;
+    await cluster.during(elected.leadership.transfer('b', { allowsSick: true }));
+
+    const addresses = IDS.map((id) => cluster.address(id));
+    const admin = new ClusterAdmin({ addresses, clock: cluster.clock, transport: cluster.network });
+    await cluster.during(admin.acceptState(getDivergence('b')!.index, keep));
+    admin.close();
+    await expectEverywhere(amounts);
   });
 });
 

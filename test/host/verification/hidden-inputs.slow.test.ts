@@ -124,3 +124,40 @@ describe('a payment that an older engine has refused', () => {
     expect(await decoraft('status', 0)).toContain('had diverged: wallet.pay');
   });
 });
+
+it('states that differ without a majority fail the status, until an operator keeps one', async () => {
+  const ids = ['a', 'b'] as const;
+  const peers = await freePeers(ids);
+  const nodes = await Promise.all(
+    ids.map((id) =>
+      startNode({
+        id,
+        peers,
+        dataDir: createDirectory(),
+        logger: noopLogger,
+        machines: programs[id].createMachines(),
+      }),
+    ),
+  );
+  const addresses = nodes.map(({ address }) => address);
+  const cluster = await connect(addresses);
+  onTestFinished(async () => {
+    await cluster.close();
+    await Promise.all(nodes.map((node) => node.close()));
+  });
+  const decoraft = (line: string, code: number) =>
+    project.decoraft(`${line} --addresses ${addresses.join()}`, code);
+  const wallet = programs.a.open(cluster);
+  await wallet.refuse().catch(() => undefined);
+  const { raft } = nodes.find((node) => node.raft.isLeader)!;
+  Object.assign(raft.machines.get('wallet')!, { numbers: [13] });
+  await raft.takeSnapshot();
+
+  await expect.poll(() => decoraft('status', 1)).toContain('Degraded: machine wallet differs');
+  const [command] = /accept \d+/.exec(await decoraft('status', 1))!;
+  expect(await decoraft(command, 2)).toContain('--keep NODE');
+  const intact = ids.find((id) => id !== raft.id)!;
+  expect(await decoraft(`${command} --keep ${intact} --force`, 0)).toContain(`the state of ${intact}`);
+  await expect.poll(() => decoraft('status', 0)).toContain(`${raft.id}: had diverged`);
+  expect(await wallet.list()).toEqual([]);
+});

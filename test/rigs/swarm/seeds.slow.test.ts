@@ -139,6 +139,9 @@ test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
 );
 
+test('a damaged leader is healed', () =>
+  expectNoViolation(SEED, 'damage damagedLeader=1 damageAtMs=1500 durationMs=3000', 'transfer snapshot'));
+
 test.each(seeds(1))('no node ends for a lack of file descriptors: seed %i', (seed) =>
   expectNoViolation(
     seed,

@@ -131,20 +131,4 @@ describe('a node with a diverged state', () => {
     await cluster.pass(2_000);
     expect(found).toEqual(new Map());
   });
-
-  it('copies the state of the majority, unless it leads', async () => {
-    await start({ stateCheckEntries: EVERY });
-    const odd = await follower();
-    await work(5);
-    spoil(odd);
-    // This starts a comparison, after which the group is idle.
-    await cluster.during(cluster.node(await cluster.leader()).takeSnapshot());
-    await cluster.until('it has recovered', () => !('stray' in cluster.machine(odd)));
-
-    const leader = await cluster.leader();
-    spoil(leader);
-    await work(2 * EVERY);
-    expect(found.get(odd)?.at(-1)).toMatchObject({ minority: [leader] });
-    expect(cluster.node(leader).isLeader).toBe(true);
-  });
 });

@@ -3,7 +3,12 @@ import { DecoraftError } from 'decoraft/client';
 import type { GroupMember } from 'decoraft/internal/service/client';
 import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
-import { FAILING_SNAPSHOTS, type BackupState, type GroupInfo } from 'decoraft/internal/protocol';
+import {
+  DIFFERING_STATES,
+  FAILING_SNAPSHOTS,
+  type BackupState,
+  type GroupInfo,
+} from 'decoraft/internal/protocol';
 import type { ClusterAdmin, ClusterSurvey } from 'decoraft/server';
 import { formatNumber, formatTable } from '../output.js';
 import { EXIT } from '../command.js';
@@ -21,7 +26,7 @@ export const statusCommand = defineClusterCommand({
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
     'responds, follows the same leader and has its state, the group waits for no decision on a call, and every placed ' +
-    'group has a leader. Also exits with 1 while snapshots fail.',
+    'group has a leader. Also exits with 1 while snapshots fail, or the states of members differ.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
     const survey = await admin.survey();
@@ -30,8 +35,7 @@ export const statusCommand = defineClusterCommand({
     const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
     const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
     const healthy =
-      status.healthy &&
-      !placement?.groups.some((group) => !group.leader || group.problems.includes(FAILING_SNAPSHOTS));
+      status.healthy && !placement?.groups.some((group) => !group.leader || group.problems.some(isSerious));
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
     const all = { ...status, backup: status.backup && includeGroups(status.backup, placement?.groups ?? []) };
     const ailing = placement?.groups.filter((group) => !group.leader || group.problems.length > 0) ?? [];
@@ -43,6 +47,8 @@ export const statusCommand = defineClusterCommand({
     return healthy ? EXIT.done : EXIT.failed;
   }),
 });
+
+const isSerious = (problem: string): boolean => problem === FAILING_SNAPSHOTS || problem === DIFFERING_STATES;
 
 function listProblems(info: GroupInfo): readonly string[] {
   const { deadLetters, hasFailedEntities, pausedMachines = [], workflowsWithPausedRuns = [] } = info;
@@ -212,12 +218,14 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     healthy:
       view.role === 'leader' &&
       !view.undecided &&
+      !view.dispute &&
       members.every((each) => isWorking(each) && !each.snapshotsFail),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
     failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
     commitIndex: view.commitIndex,
     undecidedIndex: view.undecided?.index ?? null,
+    dispute: view.dispute ?? null,
     members,
     machines: view.machines,
     removedMachines: view.removedMachines,
@@ -265,7 +273,8 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   return [...lines, healthy ? summarizeHealthy(status, ailingGroups) : summarizeProblem(status)];
 }
 
-const AFTER_DIVERGENCE = 'Unless another version of Node.js was the cause, correct the named code.';
+const AFTER_DIVERGENCE =
+  'Unless another version of Node.js was the cause, correct the named code. If no call is named, check the memory of that host.';
 
 function summarizeHealthy({ backup, leader, members }: Status, ailingGroups: number): string {
   if (members.some(({ divergence }) => divergence))
@@ -276,7 +285,7 @@ function summarizeHealthy({ backup, leader, members }: Status, ailingGroups: num
 }
 
 /** Names the most urgent problem, and the next step. */
-function summarizeProblem({ leader, members, undecidedIndex }: Status): string {
+function summarizeProblem({ dispute, leader, members, undecidedIndex }: Status): string {
   const listIds = (isAffected: (member: Status['members'][number]) => boolean): string =>
     members
       .filter(isAffected)
@@ -290,6 +299,8 @@ function summarizeProblem({ leader, members, undecidedIndex }: Status): string {
   if (!leader) return 'No leader: commands fail. Start or reconnect a majority of the voters.';
   if (undecidedIndex !== null)
     return `Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`;
+  if (dispute)
+    return `Degraded: ${dispute.description}. Start all members, or choose a state with \`decoraft accept ${dispute.index} --keep NODE\`.`;
   if (divergedIds) return `Degraded: the state of ${divergedIds} differs. ${AFTER_DIVERGENCE}`;
   if (sickIds) return `Degraded: the disk of ${sickIds} is full or slow. Repair it, or replace the node.`;
   if (unsavedIds) return `Degraded: on ${unsavedIds}, ${FAILING_SNAPSHOTS}.`;

@@ -26,8 +26,10 @@ export interface BackupSource {
   /** Resolves when this node has applied everything that was committed before the call. */
   linearize(): Promise<void>;
   takeSnapshot(): Promise<unknown>;
-  /** Like {@link takeSnapshot}, without the entries that compare the replicas. */
+  /** Like {@link takeSnapshot}, but compares the replicas first, so that no entry follows the snapshot. */
   takeQuietSnapshot(): Promise<unknown>;
+  /** Rejects if the state in the snapshot at `index` differs from that of other members. */
+  approveSnapshot(index: number): Promise<void>;
 }
 
 /** The end of a history. */

@@ -364,6 +364,7 @@ export class Uploader {
       const stored = await source.log.readSnapshot();
       if (!stored) throw new DecoraftError('Unavailable', 'the snapshot on this node is damaged');
       try {
+        await source.approveSnapshot(stored.index);
         await this.#writeSnapshot(chain, await exportSnapshot(stored, (task) => clock.after(0, task)));
       } finally {
         await stored.close();

@@ -2,6 +2,7 @@ import { compareText, DecoraftError, describeWait, withTimeout } from '../base/i
 import { DASHBOARD_SERVICE, findDashboard } from '../dashboard/index.js';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
 import {
+  DIFFERING_STATES,
   FAILING_SNAPSHOTS,
   type BackupState,
   type Call,
@@ -340,6 +341,7 @@ export function findProblems(group: ConsoleGroup, backup: BackupState | undefine
   const stop = group.failure ?? group.outOfService;
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
+  if (group.node?.hasDifferingStates) problems.push(DIFFERING_STATES);
   const divergence = group.node?.verification.report;
   if (divergence) problems.push(divergence);
   else if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');

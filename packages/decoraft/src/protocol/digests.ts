@@ -52,7 +52,26 @@ export interface Divergence {
   readonly description: string;
   /** False while the node answers no calls. */
   readonly isResolved: boolean;
+  /** The last entry up to which the node had the acknowledged state; 0 if its state was damaged at an unknown time. */
+  readonly rightIndex: number;
 }
+
+/** States differ although the calls have agreed, and no majority says which one is right. */
+export interface Dispute {
+  /** The entry that `decoraft accept` takes. */
+  readonly index: number;
+  /** Names the machine and the nodes. */
+  readonly description: string;
+}
+
+/** The request of `GROUP_METHOD.acceptState`: see `ClusterAdmin.acceptState`. */
+export interface AcceptRequest {
+  readonly index: number;
+  readonly keep?: string | undefined;
+}
+
+/** A problem of a group, which makes `decoraft status` fail. */
+export const DIFFERING_STATES = 'the states of the members differ';
 
 export function describeDifferingCalls(calls: CallsDiffered): string {
   const { engine, firstEngine, firstIndex, index, methods } = calls;

@@ -12,7 +12,7 @@ import {
   toWellFormed,
   unreachable,
 } from '../base/index.js';
-import type { Divergence } from './digests.js';
+import type { Dispute, Divergence } from './digests.js';
 import type { SessionId, SubscriptionId } from './ids.js';
 import {
   type Call,
@@ -87,7 +87,7 @@ export const GROUP_METHOD = {
   listFaults: 'list-faults',
   /** Unary, on the leader: takes a `CallDecision`. */
   decideCall: 'decide-call',
-  /** For operators: continues with the leader's state, although it differs. Takes `Divergence.index`. */
+  /** For operators: decides which of several states the group keeps. Takes an `AcceptRequest`. */
   acceptState: 'accept-state',
   /** Like `offerSnapshot`, for a member that has diverged. The snapshot is later than that member's state. */
   offerState: 'offer-state',
@@ -174,6 +174,8 @@ export const GROUP_METHOD = {
   memberDisk: 'member-disk',
   /** Unary, to the leader: the hashes of a server's state. */
   stateHashes: 'state-hashes',
+  /** From a member to the leader: starts a comparison of states, and returns its index. */
+  compareStates: 'compare-states',
   /** Unary, between servers: versions of the machines that this server supports. */
   machines: 'machines',
   /** Unary, between servers: the `agree-machines` proposal with which this server would found the group. */
@@ -453,6 +455,8 @@ export interface GroupInfo {
   readonly isSick?: boolean;
   /** Set if the state of this server has differed from that of its group, since the start of its process. */
   readonly divergence?: Divergence;
+  /** Set while the states of members differ without a majority. */
+  readonly dispute?: Dispute;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */

@@ -50,6 +50,7 @@ export type Proposal =
   | AcknowledgeEventsProposal
   | StateCheckProposal
   | StateHashesProposal
+  | RejectStatesProposal
   | SetGroupLimitsProposal
   | AdvanceTimeProposal
   | UserTurnsProposal
@@ -164,8 +165,10 @@ export interface AcknowledgedPosition {
 /** Proposed by the leader: makes all replicas compare their states at this entry. */
 export interface StateCheckProposal {
   readonly kind: 'state-check';
-  /** IDs of the servers that should report. More than half of them are a majority. */
+  /** IDs of the servers that should report. */
   readonly nodes: readonly string[];
+  /** The servers among {@link nodes} that do not count towards a majority. */
+  readonly learners: readonly string[];
 }
 
 /** Proposed by each server: its reply to a {@link StateCheckProposal}. */
@@ -175,8 +178,21 @@ export interface StateHashesProposal {
   readonly node: string;
   /** Index of the state check. */
   readonly index: number;
+  /** The server's digest of the calls up to that index. */
+  readonly digest: number;
   readonly hashes: readonly MachineHash[];
 }
+
+/** Proposed by the leader for an operator: decides a state check that has no majority. */
+export interface RejectStatesProposal {
+  readonly kind: 'reject-states';
+  /** Index of the state check. */
+  readonly index: number;
+  /** IDs of the servers that must copy the state of another one. */
+  readonly nodes: readonly string[];
+}
+
+export type ComparisonProposal = StateCheckProposal | StateHashesProposal | RejectStatesProposal;
 
 /** Proposed by the leader: changes the limits of the group. */
 export interface SetGroupLimitsProposal {
@@ -286,6 +302,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   'expire-sessions': 4,
   'state-check': 8,
   'state-hashes': 9,
+  'reject-states': 29,
   'events-seen': 12,
   configure: 10,
   'advance-time': 11,
@@ -354,11 +371,14 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       }
       return writer.finish();
     case 'state-check':
-      writer.u32(proposal.nodes.length);
-      for (const node of proposal.nodes) writer.text(node);
+      writeTexts(writer, proposal.nodes);
+      writeTexts(writer, proposal.learners);
+      return writer.finish();
+    case 'reject-states':
+      writeTexts(writer.u53(proposal.index), proposal.nodes);
       return writer.finish();
     case 'state-hashes':
-      writer.text(proposal.node).u53(proposal.index).u32(proposal.hashes.length);
+      writer.text(proposal.node).u53(proposal.index).u32(proposal.digest).u32(proposal.hashes.length);
       for (const { machine, hash } of proposal.hashes) writer.u32(machine).text(hash);
       return writer.finish();
     case 'configure':
@@ -456,12 +476,15 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         })),
       };
     case 'state-check':
-      return { kind, nodes: readMany(reader, () => reader.text()) };
+      return { kind, nodes: readTexts(reader), learners: readTexts(reader) };
+    case 'reject-states':
+      return { kind, index: reader.u53(), nodes: readTexts(reader) };
     case 'state-hashes':
       return {
         kind,
         node: reader.text(),
         index: reader.u53(),
+        digest: reader.u32(),
         hashes: readMany(reader, () => ({ machine: reader.u32() as MachineId, hash: reader.text() })),
       };
     case 'configure':
@@ -704,6 +727,22 @@ export function readLeaderKind(data: Uint8Array): Proposal['kind'] | undefined {
 export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
   const isVerdict = readLeaderKind(data) === 'verdict';
   return isVerdict ? (decodeTimestampedProposal(data).proposal as VerdictProposal) : undefined;
+}
+
+/** Like {@link readVerdict}, for the entries that compare states. */
+export function readComparison(data: Uint8Array): ComparisonProposal | undefined {
+  const kind = readLeaderKind(data);
+  const isComparison = kind === 'state-check' || kind === 'state-hashes' || kind === 'reject-states';
+  return isComparison ? (decodeTimestampedProposal(data).proposal as ComparisonProposal) : undefined;
+}
+
+function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
+  writer.u32(texts.length);
+  for (const text of texts) writer.text(text);
+}
+
+function readTexts(reader: ByteReader): readonly string[] {
+  return readMany(reader, () => reader.text());
 }
 
 const HAS_QUOTAS = 1;

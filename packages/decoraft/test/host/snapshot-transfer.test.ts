@@ -55,6 +55,7 @@ beforeEach(async () => {
   log = await logWithSnapshot();
   followerLog = await memoryStorage().open({ nodeId: nodeId('c') });
   sender = new SnapshotSender({
+    approve: async () => {},
     ...getOptions('a', log),
     addSender: (message) => ({ cluster: 1, disk: 2, senderAddress: 'a', message }),
     reportSnapshot: (to, outcome) => reports.push(`${to} ${outcome}`),

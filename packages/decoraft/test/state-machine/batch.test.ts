@@ -72,7 +72,7 @@ it('a paused batch is visible but not applied, and a snapshot contains all of it
 
 it.each<Proposal>([
   { kind: 'advance-time' },
-  { kind: 'state-check', nodes: ['a'] },
+  { kind: 'state-check', nodes: ['a'], learners: [] },
   { kind: 'close-session', session: 1 as SessionId },
 ])('an entry of the kind $kind pauses between timers, and a snapshot contains all of it', (proposal) => {
   const [whole, { dice, replica }] = [start().replica, start()];

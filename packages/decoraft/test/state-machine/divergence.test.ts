@@ -2,12 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
+  type MachineHash,
   machineId,
+  MASTER_MACHINE,
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
 } from '../../src/protocol/index.js';
-import { type Applied, type DivergenceFound, type Replica } from '../../src/state-machine/index.js';
+import { type Applied, Comparisons, type Replica } from '../../src/state-machine/index.js';
 import { call, jsonCodec } from './fixtures.js';
 import { Ledger, Shelf } from './ledger.js';
 
@@ -48,17 +50,25 @@ class Group {
   }
 
   /** @returns The index of the check. */
-  check(): number {
-    this.apply({ kind: 'state-check', nodes: this.nodes });
+  check(nodes = this.nodes, learners: readonly string[] = []): number {
+    this.apply({ kind: 'state-check', nodes, learners });
     return this.index;
   }
 
-  /** Logs the hashes of `node` at `index`. Returns the divergences that each replica reports. */
-  report(node: string, index: number): readonly (readonly DivergenceFound[])[] {
-    const hashes = this.replicas.get(node)?.checks.takeView(index)?.hashesNow() ?? [];
-    return this.apply({ kind: 'state-hashes', node, index, hashes }).map(({ effects = [] }) =>
-      effects.filter(({ kind }) => kind === 'diverged').map((effect) => effect as DivergenceFound),
+  takeHashes(node: string, index: number): readonly MachineHash[] {
+    return this.replicas.get(node)!.checks.takeView(index)!.hashesNow();
+  }
+
+  /** Logs the hashes of `node` at `index`. Returns the new differences, as each replica would find them. */
+  report(node: string, index: number, hashes = this.takeHashes(node, index), digest = 0) {
+    const proposal = { kind: 'state-hashes', node, index, digest, hashes } as const;
+    const found = Array.from(this.replicas.values(), ({ checks }) =>
+      new Comparisons(checks.comparisons.encode())
+        .apply(this.index + 1, proposal)
+        .flatMap((finding) => (finding.kind === 'difference' ? finding.difference : [])),
     );
+    this.apply(proposal);
+    return found;
   }
 }
 
@@ -67,7 +77,7 @@ describe('replicas compare their states through the log', () => {
     const group = new Group(['a', 'b', 'c']);
     group.pay(1);
     const before = group.replicas.get('a')!;
-    const applied = group.apply({ kind: 'state-check', nodes: group.nodes });
+    const applied = group.apply({ kind: 'state-check', nodes: group.nodes, learners: [] });
     const { index } = group;
     const effects = [{ kind: 'state-check-due', index, nodes: ['a', 'b', 'c'] }];
     for (const { effects: due, outcome } of applied) {
@@ -99,9 +109,8 @@ describe('replicas compare their states through the log', () => {
     const found = group.report('b', index);
     expect(found[0]).toMatchObject([
       {
-        kind: 'diverged',
         index,
-        machine: 'ledger',
+        machine: machineId('ledger'),
         minority: ['b'],
         nodes: [{ node: 'a' }, { node: 'b' }, { node: 'c' }],
       },
@@ -118,9 +127,10 @@ describe('replicas compare their states through the log', () => {
     const index = group.check();
     group.report('b', index);
     const tie = group.report('a', index);
-    for (const found of tie) expect(found).toMatchObject([{ machine: 'ledger', minority: [] }]);
+    for (const found of tie) expect(found).toMatchObject([{ machine: machineId('ledger'), minority: [] }]);
     const broken = group.report('c', index);
-    for (const found of broken) expect(found).toMatchObject([{ machine: 'ledger', minority: ['b'] }]);
+    for (const found of broken)
+      expect(found).toMatchObject([{ machine: machineId('ledger'), minority: ['b'] }]);
     const pair = new Group(['a', 'b']);
     pair.corrupt('a');
     const at = pair.check();
@@ -137,19 +147,46 @@ describe('replicas compare their states through the log', () => {
     expect(all).toMatchObject([[], [{ minority: [] }], []]);
   });
 
-  it('a replica restored during a check reports nothing rather than something wrong', () => {
-    const group = new Group(['a', 'b', 'c', 'd', 'e']);
-    for (const node of ['d', 'e']) group.corrupt(node);
+  it('a snapshot keeps a dispute', () => {
+    const group = new Group(['a', 'b', 'c']);
+    group.corrupt('b');
     const index = group.check();
     for (const node of ['a', 'b']) group.report(node, index);
-    const late = group.replicas.get('c')!;
-    const hashes = late.checks.takeView(index)!.hashesNow();
     const restored = new ActiveReplica(jsonCodec);
     restored.register('ledger', new Ledger());
     restored.register('shelf', new Shelf());
     restored.restore(group.replicas.get('a')!.snapshot());
-    const [result] = group.apply({ kind: 'state-hashes', node: 'c', index, hashes }, [restored]);
-    expect(result?.effects).toBeUndefined();
+    expect(restored.checks.comparisons.dispute).toMatchObject({ index });
+  });
+
+  it('only its own comparison decides a dispute, however many follow', () => {
+    const group = new Group(['a', 'b', 'c']);
+    group.corrupt('a');
+    const index = group.check();
+    const late = group.takeHashes('c', index);
+    for (const node of ['a', 'b']) group.report(node, index);
+    group.corrupt('c');
+    for (let more = 0; more < 20; more++) {
+      const later = group.check();
+      for (const node of group.nodes) expect(group.report(node, later)[0]).toEqual([]);
+    }
+    expect(group.report('c', index, late)[0]![0]).toMatchObject({ index, minority: ['a'] });
+  });
+
+  it('a majority whose calls have differed rejects no node', () => {
+    const group = new Group(['a', 'b', 'c']);
+    group.corrupt('a');
+    const index = group.check();
+    for (const node of ['b', 'c']) group.report(node, index);
+    expect(group.report('a', index, undefined, 1)[0]).toEqual([]);
+  });
+
+  it('learners have no vote', () => {
+    const group = new Group(['a', 'b', 'c', 'd', 'e']);
+    for (const node of ['a', 'd', 'e']) group.corrupt(node);
+    const index = group.check(group.nodes, ['d', 'e']);
+    for (const node of ['a', 'd', 'e', 'b']) group.report(node, index);
+    expect(group.report('c', index)[0]).toMatchObject([{ minority: ['a', 'd', 'e'] }]);
   });
 
   it('a majority counts all requested nodes', () => {
@@ -169,7 +206,7 @@ describe('replicas compare their states through the log', () => {
     corrupted.acknowledged = 7;
     const index = group.check();
     for (const node of ['c', 'b']) group.report(node, index);
-    expect(group.report('a', index)[0]).toMatchObject([{ machine: '*', index, minority: ['a'] }]);
+    expect(group.report('a', index)[0]).toMatchObject([{ machine: MASTER_MACHINE, index, minority: ['a'] }]);
   });
 
   it('a machine missing on one node is compared among the others', () => {
@@ -178,12 +215,11 @@ describe('replicas compare their states through the log', () => {
     const hashes = group.replicas.get('a')!.checks.takeView(index)!.hashesNow();
     const known = hashes.filter(({ machine }) => machine !== machineId('shelf'));
     const unknown = [...hashes, { machine: machineId('new'), hash: 'x' }];
-    const report = (node: string, reported: typeof hashes) =>
-      group.apply({ kind: 'state-hashes', node, index, hashes: reported })[0]?.effects;
-    expect(report('a', known)).toBeUndefined();
-    expect(report('b', unknown)).toBeUndefined();
+    const report = (node: string, reported: typeof hashes) => group.report(node, index, reported)[0];
+    expect(report('a', known)).toEqual([]);
+    expect(report('b', unknown)).toEqual([]);
     expect(report('c', [...hashes, { machine: machineId('new'), hash: 'y' }])).toMatchObject([
-      { machine: `#${machineId('new')}`, minority: [], nodes: [{ node: 'b' }, { node: 'c' }] },
+      { machine: machineId('new'), minority: [], nodes: [{ node: 'b' }, { node: 'c' }] },
     ]);
   });
 
@@ -192,21 +228,20 @@ describe('replicas compare their states through the log', () => {
     const index = group.check();
     for (const node of ['a', 'b', 'c']) group.report(node, index);
     const hashes = [{ machine: machineId('ledger'), hash: 'other' }];
-    const reportOther = (node: string, at: number) =>
-      group.apply({ kind: 'state-hashes', node, index: at, hashes })[0]?.effects;
-    expect(reportOther('x', index)).toBeUndefined();
-    expect(reportOther('a', index)).toBeUndefined();
-    expect(reportOther('a', index + 1)).toBeUndefined();
+    const reportOther = (node: string, at: number) => group.report(node, at, hashes)[0];
+    expect(reportOther('x', index)).toEqual([]);
+    expect(reportOther('a', index)).toEqual([]);
+    expect(reportOther('a', index + 1)).toEqual([]);
     const old = group.check();
     group.report('a', old);
     for (let more = 0; more < 16; more++) group.check();
-    expect(reportOther('b', old)).toBeUndefined();
+    expect(reportOther('b', old)).toEqual([]);
   });
 
   it('a state that cannot be encoded is not compared and stops nothing', () => {
     const group = new Group(['a', 'b', 'c']);
     Object.assign(group.ledgers.get('a')!, { note: () => 1 });
-    const [corrupted, intact] = group.apply({ kind: 'state-check', nodes: group.nodes });
+    const [corrupted, intact] = group.apply({ kind: 'state-check', nodes: group.nodes, learners: [] });
     expect(corrupted).toEqual(intact);
     expect(group.replicas.get('a')!.checks.takeView(group.index)).toBeUndefined();
     group.pay(1);

@@ -8,7 +8,7 @@ import type { Draws } from '../draws.js';
 import type { Part } from '../feature.js';
 
 /** The features that keep their checks. The audit of `pauses` also resumes a backup of a paused cluster. */
-export const ALWAYS_CHECKED: ReadonlySet<string> = new Set(['containment', 'divergence', 'pauses']);
+export const ALWAYS_CHECKED: ReadonlySet<string> = new Set(['containment', 'damage', 'divergence', 'pauses']);
 
 export const drawFailsAnyCall = (draws: Draws): boolean => draws.sometimes('failsAnyCall', 0.3) > 0;
 

@@ -4,6 +4,7 @@ import { access } from './access.js';
 import { backups } from './backups.js';
 import { barriers } from './barriers.js';
 import { containment } from './containment.js';
+import { damage } from './damage.js';
 import { deadLetters } from './dead-letters.js';
 import { divergence } from './divergence.js';
 import { elections } from './elections.js';
@@ -66,6 +67,7 @@ export const FEATURES: readonly Feature[] = [
   timers,
   containment,
   divergence,
+  damage,
   deadLetters,
   events,
   namedSubscriptions,

@@ -58,6 +58,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   offerState: 'node',
   readSnapshot: 'node',
   stateHashes: 'node',
+  compareStates: 'node',
   machines: 'node',
   firstMachines: 'node',
   checkMachines: 'node',

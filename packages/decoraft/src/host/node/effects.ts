@@ -2,7 +2,6 @@ import { type Logger, ThrottledLogger } from '../../base/index.js';
 import { isSystemMachine, machineId } from '../../protocol/index.js';
 import type {
   DeliveryFailed,
-  DivergenceFound,
   Effect,
   EntityFailed,
   ErrorWithheld,
@@ -14,7 +13,6 @@ import type {
 import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
-import type { Verification } from '../verification/verification.js';
 import type { RaftNodeOptions } from './node-options.js';
 
 const FAILURES = {
@@ -36,7 +34,6 @@ export interface EffectHandlerParts {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly checker: Pick<DivergenceChecker, 'due'>;
   readonly snapshots: Pick<SnapshotScheduler, 'adopt' | 'requireCoverage'>;
-  readonly verification: Pick<Verification, 'diverge'>;
 }
 
 /**
@@ -72,7 +69,6 @@ export class EffectHandler {
       if (effect.kind === 'run-paused') this.#logPause(effect);
       if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
-      if (effect.kind === 'diverged') this.#handleDivergence(effect);
     }
   }
 
@@ -111,20 +107,5 @@ export class EffectHandler {
     if (change.kind === 'migration-failed' || change.hasNewBehaviour)
       this.#parts.snapshots.requireCoverage(index);
     if (!isSystemMachine(machineId(machine))) onVersion(change);
-  }
-
-  #handleDivergence(found: DivergenceFound): void {
-    const { id, onDiverged, ports } = this.#options;
-    const { index, machine, minority, nodes } = found;
-    const hashes = Object.fromEntries(nodes.map(({ hash, node }) => [node, hash]));
-    const message = `the state of machine ${machine} differs between servers at index ${index}`;
-    ports.logger.log('error', message, { machine, index, nodes: hashes, minority });
-    onDiverged(found);
-    // The leader keeps its state, from which it has answered clients.
-    if (minority.includes(id) && !this.#parts.node.isLeader)
-      this.#parts.verification.diverge(
-        index,
-        `machine ${machine} differed from the majority at entry ${index}`,
-      );
   }
 }

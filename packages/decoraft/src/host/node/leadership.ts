@@ -85,9 +85,9 @@ export class Leadership {
    * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it is sick or does not
    * take over in time.
    */
-  async transfer(to?: string): Promise<void> {
+  async transfer(to?: string, { allowsSick = false } = {}): Promise<void> {
     if (this.#parts.isStopped()) throw createClosedError();
-    const ended = this.#begin(to && (this.#options.group.members.findByName(to)?.id ?? to));
+    const ended = this.#begin(to && (this.#options.group.members.findByName(to)?.id ?? to), allowsSick);
     this.#parts.turnSoon();
     await ended;
   }
@@ -117,13 +117,13 @@ export class Leadership {
     this.#parts.changed(next, before);
   }
 
-  async #begin(to: string | undefined): Promise<void> {
+  async #begin(to: string | undefined, allowsSick: boolean): Promise<void> {
     const { id, role } = this.#parts.raft.status();
     const transferee = to === undefined ? this.#findMostUpToDate(id) : nodeId(to);
     if (transferee === undefined) {
       throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
     }
-    if (to !== undefined && this.#parts.isSick(transferee)) {
+    if (to !== undefined && !allowsSick && this.#parts.isSick(transferee)) {
       const message = `${transferee} cannot be made leader, because its disk is full or slow, or it has diverged`;
       throw createRefusal('Unavailable', `${message}; choose another voter, or retry when it has recovered`);
     }

@@ -138,6 +138,7 @@ export class NodeDriver {
     const { applyLoop, leadership, loop, node, raft, reads, scheduler, timeAdvancer } = this.#parts;
     this.#parts.health.tick(count);
     this.#parts.verification.tick();
+    this.#parts.checker.tick();
     this.#parts.fetcher.tick();
     // A quiescent core ignores ticks, but pending reads still need them.
     if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();

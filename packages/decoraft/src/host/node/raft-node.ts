@@ -21,6 +21,7 @@ import type { AddressedMessage } from '../peers/raft-messages.js';
 import { DivergenceChecker } from '../snapshots/divergence.js';
 import { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import { SnapshotScheduler } from '../snapshots/snapshots.js';
+import { CopyGuard } from '../verification/copy-guard.js';
 import { StateFetcher } from '../verification/state-fetcher.js';
 import { Verification } from '../verification/verification.js';
 import { ApplyLoop } from './apply-loop.js';
@@ -57,6 +58,8 @@ export class RaftNode implements NodeView {
   readonly containment: Containment;
   readonly verification: Verification;
   readonly fetcher: Pick<StateFetcher, 'isRestoring' | 'progress'>;
+  readonly checker: Pick<DivergenceChecker, 'compare'>;
+  readonly copyGuard: CopyGuard;
   readonly health: NodeHealth;
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
@@ -115,6 +118,7 @@ export class RaftNode implements NodeView {
       ...common,
       containment,
       onDiverged: options.onDiverged,
+      isRestoring: () => fetcher.isRestoring,
       onSwitchSkipped: () => fetcher.endPause(),
       onChange() {
         const refusal = verification.findRefusal();
@@ -155,11 +159,15 @@ export class RaftNode implements NodeView {
 
     // The replicated state.
     const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
-    const checker = new DivergenceChecker(background);
+    const checker = new DivergenceChecker({ ...background, verification });
+    this.checker = checker;
+    const isWell = (id: string): boolean => health.getCondition(id) === 'well';
+    this.copyGuard = new CopyGuard({ ...common, checker, verification, isWell });
     const receiver = new SnapshotReceiver({ ...common, step: (message): void => driver.step(message) });
     const transfers = new SnapshotSender({
       ...common,
       reportSnapshot: (to, outcome): void => loop.input(() => raft.reportSnapshot(to, outcome)),
+      approve: (index, recipient) => this.copyGuard.approve(index, recipient),
       replaceIfDamaged: () => this.snapshots.replaceIfDamaged(),
     });
     const scheduler: SnapshotScheduler = new SnapshotScheduler({
@@ -172,7 +180,7 @@ export class RaftNode implements NodeView {
       confirm: (index) => verification.confirm(index),
       onFatal: fail,
     });
-    const effects = new EffectHandler(options, { node: this, checker, snapshots: scheduler, verification });
+    const effects = new EffectHandler(options, { node: this, checker, snapshots: scheduler });
     const applyLoop = new ApplyLoop({
       ...common,
       proposals,
@@ -228,6 +236,7 @@ export class RaftNode implements NodeView {
     const fetcher = new StateFetcher({
       ...common,
       verification,
+      checker,
       receiver,
       hasServingLeader: () => health.hasServingLeader,
       restore: (snapshot) => applyLoop.replaceState(snapshot),
@@ -276,6 +285,13 @@ export class RaftNode implements NodeView {
     if (!this.isLeader || this.verification.report === undefined) return false;
     const conditions = this.voters.filter((id) => id !== this.id).map((id) => this.health.getCondition(id));
     return conditions.includes('sick') && !conditions.includes('well');
+  }
+
+  /** Whether the states of members differ now. Only a leader can tell whether a follower has recovered. */
+  get hasDifferingStates(): boolean {
+    const { dispute, hasDiverged, reportedMembers } = this.verification;
+    if (dispute || hasDiverged) return true;
+    return [...reportedMembers].some((id) => this.health.getCondition(id) === 'sick');
   }
 
   /** Whether this leader holds back due work, because it expects a switch to newer code: see `SwitchWait`. */

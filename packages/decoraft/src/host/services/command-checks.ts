@@ -26,6 +26,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'events-seen',
   'state-check',
   'state-hashes',
+  'reject-states',
   'configure',
   'advance-time',
   'user-turns',

@@ -1,11 +1,12 @@
 /** The requests and reports about nodes whose state differs from the acknowledged one: see `verification/`. */
-import { createRefusal, DecoraftError, NO_BYTES } from '../../base/index.js';
-import { formatAcceptCommand, GROUP_METHOD } from '../../protocol/index.js';
-import { type CallContext, decodeValue, type Method } from '../../rpc/index.js';
-import { createNotLeaderError } from '../common/errors.js';
+import { createRefusal, NO_BYTES } from '../../base/index.js';
+import { type AcceptRequest, formatAcceptCommand, GROUP_METHOD } from '../../protocol/index.js';
+import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import type { Duty } from '../duties/duty.js';
-import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { ComparisonRequest } from '../snapshots/divergence.js';
 import type { StateRequest } from '../verification/state-fetcher.js';
+import { acceptState } from './accept-state.js';
 import { checkSender } from './peer-service.js';
 
 export function listDivergenceMethods(host: GroupHost): readonly Method[] {
@@ -20,6 +21,7 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     if (node.isLeader && node.status().lastIndex < minIndex)
       await node.proposer.proposeOwn({ kind: 'advance-time' });
     verification.assertUsable();
+    node.copyGuard.assertIntact(replica.appliedIndex);
     if (replica.appliedIndex < minIndex)
       throw createRefusal('Unavailable', `it has not applied entry ${minIndex} yet`);
     verification.noteReport(member.id, cause);
@@ -34,31 +36,21 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     return node.snapshots.offer(member.id, index);
   }
 
-  function accept(payload: Uint8Array, { caller }: CallContext): Uint8Array {
-    const node = getStartedNode(host);
-    const { containment, verification } = node;
-    if (!node.isElected || !containment.hasReadInherited) throw createNotLeaderError(node);
-    const index = decodeValue(payload);
-    if (!verification.divergence || verification.divergence.index !== index) {
-      const problem = `the leader has not diverged at entry ${String(index)}`;
-      throw new DecoraftError('NotFound', `${problem}; \`decoraft status\` shows what the group waits for`);
-    }
-    // The request may be a repeated one, or a member has just provided the acknowledged state.
-    if (!verification.hasDiverged || node.fetcher.isRestoring) return NO_BYTES;
-    host.ports.logger.log('warn', 'an operator has accepted a state that differs from the acknowledged one', {
-      index,
-      principal: caller?.principal.id,
-    });
-    // The entries so far have the former digests, so neither a restart nor a restore may run them again.
-    const { lastIndex } = node.status();
-    node.snapshots.requireCoverage(lastIndex);
-    verification.noteUnrepeatable(lastIndex);
-    verification.accept();
+  async function compare(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const node = getLeaderNode(host);
+    const { member, recipient } = decodeValue(payload) as ComparisonRequest;
+    checkSender(node, member, call);
+    return encodeValue(await node.checker.compare(recipient));
+  }
+
+  async function accept(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+    await acceptState(host, decodeValue(payload) as AcceptRequest, caller?.principal.id);
     return NO_BYTES;
   }
 
   return [
     { kind: 'unary', name: GROUP_METHOD.offerState, handle: offer },
+    { kind: 'unary', name: GROUP_METHOD.compareStates, handle: compare },
     { kind: 'unary', name: GROUP_METHOD.acceptState, handle: accept },
   ];
 }
@@ -76,12 +68,19 @@ export function createDivergenceDuty(group: string): Duty {
         .catch(() => undefined)
         .then(() => (isSaving = false));
     },
-    waits({ fetcher, isElected, verification: { divergence } }) {
+    waits({ fetcher, isElected, verification: { dispute, divergence } }) {
+      if (dispute) {
+        const remedy = `start all members, or run \`${formatAcceptCommand(group, dispute.index)} --keep NODE\``;
+        return [{ what: 'a decision between states', details: `${dispute.description}; ${remedy}` }];
+      }
       if (!divergence || divergence.isResolved) return [];
       const lastResort = `if no member has it, run \`${formatAcceptCommand(group, divergence.index)}\``;
       const details = [divergence.description, fetcher.progress, isElected ? lastResort : ''];
       return [{ what: 'the acknowledged state', details: details.filter(Boolean).join('; ') }];
     },
-    describe: ({ verification: { divergence } }) => (divergence ? { divergence } : {}),
+    describe: ({ verification: { dispute, divergence } }) => ({
+      ...(divergence && { divergence }),
+      ...(dispute && { dispute }),
+    }),
   };
 }

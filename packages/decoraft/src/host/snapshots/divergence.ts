@@ -14,6 +14,7 @@ import {
   type MachineHash,
   type StateHashesProposal,
 } from '../../protocol/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { StateCheckDue } from '../../state-machine/index.js';
 import { createNotLeaderError } from '../common/errors.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from '../common/group-state.js';
@@ -22,11 +23,22 @@ import type { NodeView, ProposeOwn } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, getIntervalFactor, type HostSettings } from '../common/settings.js';
 import { callPeer } from '../peers/call-peer.js';
+import type { Verification } from '../verification/verification.js';
+import type { MemberIdentity } from './snapshot-messages.js';
 
 /** Maximum attempts to report hashes. The leader may change in between. */
 const MAX_ATTEMPTS = 4;
 /** Each open view holds memory. */
 const MAX_OPEN_VIEWS = 8;
+/** The time between the comparisons during a dispute, which a restart or the removal of a member may have ended. */
+const DISPUTE_INTERVAL_MS = 30_000;
+
+/** The request of `GROUP_METHOD.compareStates`. */
+export interface ComparisonRequest {
+  readonly member: MemberIdentity;
+  /** See {@link DivergenceChecker.compare}. */
+  readonly recipient: string | undefined;
+}
 
 /** Returns the reason for closing the view of a comparison unread. */
 export function createSkippedError(): DecoraftError {
@@ -41,6 +53,7 @@ export interface DivergenceCheckerOptions {
   readonly proposeOwn: ProposeOwn;
   readonly service: number;
   readonly group: GroupState;
+  readonly verification: Pick<Verification, 'comparisons'>;
   readonly settings: HostSettings;
   readonly ports: HostPorts;
   readonly yieldToEventLoop: YieldToEventLoop;
@@ -48,15 +61,20 @@ export interface DivergenceCheckerOptions {
 
 /**
  * Compares the servers' states through the log. The leader proposes an entry that requests a comparison, each
- * server proposes the hashes of its state at that entry, and `Replica` compares them.
+ * server proposes the hashes of its state at that entry, and `Comparisons` counts them.
  */
 export class DivergenceChecker {
+  /** The last comparison in which this process has taken part, with the monotonic time of its start. */
+  latest: (Pick<StateCheckDue, 'index' | 'nodes'> & { readonly atMs: number }) | undefined;
+  /** The comparisons whose reports this node is computing or sending. */
+  readonly #reporting = new Set<number>();
   readonly #options: DivergenceCheckerOptions;
   /** Index of the last comparison, or of the initial state. */
   #lastCheckIndex: number;
   /** Number of entries that report hashes for the last comparison. They do not count towards the next one. */
   #expectedReports = 0;
   #isProposing = false;
+  #proposedAtMs = -Infinity;
   readonly #stopping = new AbortController();
   /** Set while a snapshot waits for the view that is compared. */
   #requestedView: Deferred<GroupStateView | undefined> | undefined;
@@ -69,6 +87,42 @@ export class DivergenceChecker {
   /** Ends the retries of reports, which would keep the process running after the snapshot at a close. */
   stop(): void {
     this.#stopping.abort();
+  }
+
+  /** Whether a report of this node is about to reach the log. */
+  get isReporting(): boolean {
+    const { node, verification } = this.#options;
+    return verification.comparisons.open.some(
+      ({ awaited, index }) => this.#reporting.has(index) && awaited.includes(node.id),
+    );
+  }
+
+  /** Must be called on every tick. */
+  tick(): void {
+    const { group, node, ports, verification } = this.#options;
+    if (!verification.comparisons.dispute || !node.isLeader) return;
+    const intervalMs = DISPUTE_INTERVAL_MS * getIntervalFactor(group.snapshotBytes);
+    if (ports.clock.monotonicMs() >= this.#proposedAtMs + intervalMs) void this.#proposeCheck();
+  }
+
+  /**
+   * Makes the leader start a comparison. Returns its index; 0 if none has started. Never rejects.
+   *
+   * @param recipient A member that is about to copy a state, and so takes no part.
+   */
+  async compare(recipient: string | undefined): Promise<number> {
+    const { group, node, settings, verification } = this.#options;
+    const hasWitness = getMemberIds(group.configuration).some((id) => id !== node.id && id !== recipient);
+    if (settings.stateCheckEntries === 0 || !hasWitness || verification.comparisons.dispute) return 0;
+    if (node.isLeader) return this.#proposeCheck(recipient);
+    const request: ComparisonRequest = {
+      member: { cluster: node.cluster, disk: node.disk, id: node.id },
+      recipient,
+    };
+    const response = await this.#callLeader(GROUP_METHOD.compareStates, encodeValue(request)).catch(
+      () => undefined,
+    );
+    return response ? (decodeValue(response) as number) : 0;
   }
 
   /** Returns how many entries after `index` may be reports of the last comparison. */
@@ -109,16 +163,18 @@ export class DivergenceChecker {
    * @param share Returns whether it takes the view, to read it to its end or close it.
    */
   due({ index, nodes }: StateCheckDue, share: (view: GroupStateView) => boolean): void {
-    const { group, node } = this.#options;
+    const { group, node, ports } = this.#options;
     this.#lastCheckIndex = index;
     this.#expectedReports = nodes.length;
     const view = group.takeCheck(index);
     if (!view) return;
     if (!nodes.includes(node.id)) return view.close();
+    this.latest = { index, nodes, atMs: ports.clock.monotonicMs() };
     const requestedView = this.#requestedView;
     this.#requestedView = undefined;
     requestedView?.resolve(view);
-    void this.#hashAndReport(view, requestedView !== undefined || share(view));
+    const hashing = this.#hash(view, requestedView !== undefined || share(view));
+    void this.#reportHashes(index, group.replica.digest.value, hashing);
   }
 
   /** Counts the members that are to read their views for the comparison at `index` before this one. */
@@ -127,32 +183,41 @@ export class DivergenceChecker {
     return group.replica.checks.countAhead(index, node.id);
   }
 
-  async #proposeCheck(): Promise<void> {
+  async #proposeCheck(recipient?: string): Promise<number> {
     const { group, node, ports, proposeOwn } = this.#options;
-    const ids = getMemberIds(group.configuration);
+    const ids = getMemberIds(group.configuration).filter((id) => id !== recipient);
     // The order of the turns, see `SnapshotTurn`.
     const nodes = [...ids.filter((id) => id === node.id), ...ids.filter((id) => id !== node.id)];
+    const learners = nodes.filter((id) => !node.voters.some((voter) => voter === id));
     this.#isProposing = true;
+    this.#proposedAtMs = ports.clock.monotonicMs();
     try {
-      await proposeOwn({ kind: 'state-check', nodes });
+      return (await proposeOwn({ kind: 'state-check', nodes, learners })).index;
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
       ports.logger.log('debug', 'could not start a comparison of states', { reason });
+      return 0;
     } finally {
       this.#isProposing = false;
     }
   }
 
-  async #hashAndReport(view: GroupStateView, isShared: boolean): Promise<void> {
+  async #reportHashes(
+    index: number,
+    digest: number,
+    hashing: Promise<readonly MachineHash[]>,
+  ): Promise<void> {
     const { node, ports } = this.#options;
-    const { index } = view.metadata;
+    this.#reporting.add(index);
     try {
-      const hashes = await this.#hash(view, isShared);
-      await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, hashes });
+      const hashes = await hashing;
+      await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, digest, hashes });
     } catch (thrown) {
       if (this.#stopping.signal.aborted) return;
       const reason = getErrorMessage(thrown);
       ports.logger.log('warn', 'could not report the state hashes of this server', { index, reason });
+    } finally {
+      this.#reporting.delete(index);
     }
   }
 
@@ -167,25 +232,34 @@ export class DivergenceChecker {
   }
 
   async #reportWithRetries(proposal: StateHashesProposal): Promise<void> {
+    const { ports, settings, verification } = this.#options;
+    const isDecisive = (): boolean => verification.comparisons.dispute?.index === proposal.index;
     await retry(() => this.#report(proposal), {
-      clock: this.#options.ports.clock,
+      clock: ports.clock,
       signal: this.#stopping.signal,
       getDelayMs: (_, number) =>
-        number + 1 < MAX_ATTEMPTS ? getElectionTimeoutMs(this.#options.settings) : undefined,
+        number + 1 < MAX_ATTEMPTS || isDecisive() ? getElectionTimeoutMs(settings) : undefined,
     });
   }
 
   /** Makes the leader, which may be this node, propose the hashes. Resolves when it has applied the entry. */
   async #report(proposal: StateHashesProposal): Promise<void> {
-    const { node, ports, proposeOwn, service, settings } = this.#options;
+    const { node, proposeOwn, verification } = this.#options;
+    if (!verification.comparisons.find(proposal.index)?.awaited.includes(node.id)) return;
     if (node.isLeader) return void (await proposeOwn(proposal));
-    const { cluster, disk, leaderAddress } = node;
-    if (leaderAddress === undefined) throw createNotLeaderError(node);
-    await callPeer(ports, {
-      address: leaderAddress,
+    const { cluster, disk } = node;
+    await this.#callLeader(GROUP_METHOD.stateHashes, encodeStateHashReport({ cluster, disk, proposal }));
+  }
+
+  async #callLeader(method: string, payload: Uint8Array): Promise<Uint8Array> {
+    const { node, ports, service, settings } = this.#options;
+    const address = node.leaderAddress;
+    if (address === undefined) throw createNotLeaderError(node);
+    return callPeer(ports, {
+      address,
       service,
-      method: GROUP_METHOD.stateHashes,
-      payload: encodeStateHashReport({ cluster, disk, proposal }),
+      method,
+      payload,
       timeoutMs: 4 * getElectionTimeoutMs(settings),
     });
   }

@@ -55,6 +55,8 @@ interface SnapshotSenderOptions extends TransferOptions {
   readonly reportSnapshot: (to: NodeId, outcome: 'finished' | 'failed') => void;
   /** See `NodeSnapshots.replaceIfDamaged`. */
   readonly replaceIfDamaged: () => Promise<void>;
+  /** See `CopyGuard.approve`. */
+  readonly approve: (index: number, recipient: string) => Promise<void>;
 }
 
 /** All attempts to send a snapshot to one follower, until one succeeds. */
@@ -101,7 +103,7 @@ export class SnapshotSender {
   offer(to: string, minIndex: number): Promise<Uint8Array> {
     const { id: from, term } = this.#options.node.status();
     return this.#offered.offer(to, { minIndex, signal: this.#cancelling.signal }, (snapshot) =>
-      this.#encodeOffer({ kind: 'install-snapshot-request', from, to: to as NodeId, term }, snapshot),
+      this.#prepareOffer({ kind: 'install-snapshot-request', from, to: to as NodeId, term }, snapshot),
     );
   }
 
@@ -153,12 +155,20 @@ export class SnapshotSender {
     const { log, node, ports, service } = this.#options;
     const channel = await ports.channels.channel(getAddress(node, message.to), { signal });
     return this.#offered.offer(message.to, { minIndex: log.firstIndex() - 1, signal }, async (snapshot) => {
-      await channel.call(service, INSTALL, this.#encodeOffer(message, snapshot), { signal });
+      await channel.call(service, INSTALL, await this.#prepareOffer(message, snapshot), { signal });
       return snapshot.index;
     });
   }
 
-  #encodeOffer(message: Omit<InstallSnapshotRequest, 'snapshot'>, snapshot: SnapshotDescription): Uint8Array {
+  async #prepareOffer(
+    message: Omit<InstallSnapshotRequest, 'snapshot'>,
+    snapshot: SnapshotDescription,
+  ): Promise<Uint8Array> {
+    await this.#options.approve(snapshot.index, message.to).catch((thrown: unknown) => {
+      // The next attempt must open the snapshot that replaces a damaged one.
+      this.#offered.close(message.to);
+      throw thrown;
+    });
     const { checksum, dataBytes, files } = snapshot;
     const header = this.#options.addSender({ ...message, snapshot });
     return encodeSnapshotOffer({ header, checksum, dataBytes, files });

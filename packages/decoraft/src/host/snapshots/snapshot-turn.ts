@@ -3,7 +3,7 @@ import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from './divergence.js';
 
 /** A member that seems to encode more slowly than this may be down, so the next one starts. */
-const MIN_BYTES_PER_MS = 4_096;
+export const MIN_BYTES_PER_MS = 4_096;
 /**
  * For each member ahead, at most this part of the interval between snapshots passes before a turn. The open
  * view keeps what commands replace in the meantime.

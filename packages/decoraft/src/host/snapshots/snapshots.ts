@@ -280,8 +280,7 @@ export class SnapshotScheduler {
       if (turn) await turn;
       if (metadata.index > getSnapshotIndex(log) || view === this.#renewedView) {
         const rows = await view.rows.checkpoint(yieldToEventLoop);
-        // A restore closes the view, and no comparison follows then.
-        await Promise.race([this.#options.confirm(metadata.index), view.closed]);
+        await this.#confirm(view);
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }
       this.#cost.snapshotEnded('saved');
@@ -295,6 +294,18 @@ export class SnapshotScheduler {
     const cancelledBefore = this.#cancelled;
     await this.#compactor.compact(() => cancelledBefore !== this.#cancelled);
     return metadata.index;
+  }
+
+  async #confirm(view: GroupStateView): Promise<void> {
+    const { confirm, group, yieldToEventLoop } = this.#options;
+    try {
+      // A restore closes the view, and no comparison follows then.
+      await Promise.race([confirm(view.metadata.index), view.closed]);
+    } catch (thrown) {
+      // The checker still needs the hashes: they may show that the node has diverged from a damaged leader.
+      await group.readInTurn(() => view.hashes(yieldToEventLoop)).catch(() => undefined);
+      throw thrown;
+    }
   }
 
   async *#chunks(view: GroupStateView, cancelled: number): AsyncGenerator<Uint8Array> {

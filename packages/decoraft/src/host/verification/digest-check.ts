@@ -38,6 +38,10 @@ export class DigestCheck {
   /** Starts with the digest at {@link equalIndex}. The later ones have not been compared. */
   #own: OwnRun[] = [];
   #appliedIndex = 0;
+  /** The index of the first run that has shown the {@link difference}. */
+  #differingIndex = 0;
+  /** See {@link discard}. */
+  #discarded = { from: 0, to: 0 };
 
   constructor(replica: Pick<Replica, 'appliedIndex' | 'digest'>) {
     this.#replica = replica;
@@ -65,6 +69,7 @@ export class DigestCheck {
 
   /** Takes the digest that a leader had after the entry `index`. */
   expect(index: number, firstRun: FirstRun): void {
+    if (this.#isDiscarded(index)) return;
     if (index <= this.#appliedIndex) return this.#compare(index, firstRun);
     if (this.#expected.size >= MAX_EXPECTED) this.#expected.clear();
     this.#expected.set(index, firstRun);
@@ -96,6 +101,18 @@ export class DigestCheck {
     this.restart();
   }
 
+  /** Ignores the first runs from one entry until before another, and a difference that they have shown. */
+  discard(from: number, to: number): void {
+    const earlier = this.#discarded;
+    this.#discarded = { from: from <= earlier.to ? Math.min(from, earlier.from) : from, to };
+    for (const index of this.#expected.keys()) if (this.#isDiscarded(index)) this.#expected.delete(index);
+    if (this.#isDiscarded(this.#differingIndex)) this.difference = undefined;
+  }
+
+  #isDiscarded(index: number): boolean {
+    return this.#discarded.from <= index && index < this.#discarded.to;
+  }
+
   #compareExpected(index: number): void {
     const firstRun = this.#expected.get(index);
     if (!firstRun) return;
@@ -112,6 +129,7 @@ export class DigestCheck {
       return;
     }
     const suspects = this.#own.slice(1, at + 1);
+    this.#differingIndex = index;
     this.difference = {
       kind: 'calls-differed',
       firstIndex: suspects[0]?.index ?? index,

@@ -4,6 +4,7 @@ import type { LogStore, NodeId, SnapshotMetadata } from '../../raft/index.js';
 import { encodeValue } from '../../rpc/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
+import type { DivergenceChecker } from '../snapshots/divergence.js';
 import { requestOffer } from '../snapshots/snapshot-download.js';
 import type { MemberIdentity } from '../snapshots/snapshot-messages.js';
 import type { SnapshotReceiver } from '../snapshots/snapshot-transfer.js';
@@ -30,7 +31,8 @@ interface StateFetcherOptions {
   readonly service: number;
   readonly log: LogStore;
   readonly ports: HostPorts;
-  readonly verification: Pick<Verification, 'divergence' | 'hasDiverged'>;
+  readonly verification: Pick<Verification, 'dispute' | 'divergence' | 'hasDiverged' | 'minCopyIndex'>;
+  readonly checker: Pick<DivergenceChecker, 'isReporting'>;
   readonly receiver: Pick<SnapshotReceiver, 'download' | 'isDownloading'>;
   /** Whether another member runs the calls of clients. */
   readonly hasServingLeader: () => boolean;
@@ -47,6 +49,7 @@ export class StateFetcher {
   readonly #options: StateFetcherOptions;
   readonly #stopping = new AbortController();
   #isBusy = false;
+  #isInstalling = false;
   /** A snapshot on the disk, which waits until this node has the entries up to it. */
   #downloaded: SnapshotMetadata | undefined;
   #failures: readonly string[] = [];
@@ -69,12 +72,12 @@ export class StateFetcher {
   /** Whether the log has installed a snapshot that is about to replace the state. */
   get isRestoring(): boolean {
     const { log, node } = this.#options;
-    return (log.snapshot()?.index ?? 0) > node.replica.appliedIndex;
+    return this.#isInstalling || (log.snapshot()?.index ?? 0) > node.replica.appliedIndex;
   }
 
   /** Must be called on every tick. */
   tick(): void {
-    const { fail, hasServingLeader, ports, receiver, verification } = this.#options;
+    const { checker, fail, hasServingLeader, ports, receiver, verification } = this.#options;
     if (!verification.hasDiverged) return;
     const nowMs = ports.clock.monotonicMs();
     if (nowMs - this.#lastDivergedMs > RECOVERY_MS) this.endPause();
@@ -82,6 +85,8 @@ export class StateFetcher {
     // Without a leader, no call can spoil the next copy, and the group may need this node.
     if (!hasServingLeader()) this.#pauseEndsMs = 0;
     if (this.#isBusy || this.isRestoring || receiver.isDownloading) return;
+    // This node may have the intact state, and its report may show that.
+    if (verification.dispute || (checker.isReporting && hasServingLeader())) return;
     if (nowMs < Math.max(this.#retryAtMs, this.#pauseEndsMs)) return;
     this.#isBusy = true;
     const step = this.#downloaded ? this.#install(this.#downloaded) : this.#download();
@@ -99,10 +104,11 @@ export class StateFetcher {
   }
 
   async #download(): Promise<void> {
-    const { node, ports } = this.#options;
+    const { node, ports, verification } = this.#options;
     const members = [node.state.leader, ...node.members.all.map(({ id }) => id as NodeId)];
     const failures: string[] = [];
     for (const id of new Set(members)) {
+      if (!verification.hasDiverged) return;
       const address = node.members.findAddress(id);
       if (id === node.id || address === undefined) continue;
       try {
@@ -123,7 +129,7 @@ export class StateFetcher {
   async #downloadFrom(address: string): Promise<SnapshotMetadata> {
     const { node, ports, receiver, service, verification } = this.#options;
     const { signal } = this.#stopping;
-    const minIndex = node.replica.visibleIndex + 1;
+    const minIndex = Math.max(node.replica.visibleIndex + 1, verification.minCopyIndex);
     const call = { address, service, signal, method: GROUP_METHOD.offerState };
     const member = { cluster: node.cluster, disk: node.disk, id: node.id };
     const request: StateRequest = { member, minIndex, cause: verification.divergence!.description };
@@ -134,12 +140,16 @@ export class StateFetcher {
   }
 
   async #install(snapshot: SnapshotMetadata): Promise<void> {
-    const { log, node, ports, restore } = this.#options;
+    const { log, node, ports, restore, verification } = this.#options;
     if (node.status().applied < snapshot.index) return;
     this.#downloaded = undefined;
     // A snapshot from the leader has overtaken this one.
     if (snapshot.index <= node.replica.appliedIndex) return;
+    // Its source may have been rejected since.
+    if (snapshot.index < verification.minCopyIndex) return;
+    this.#isInstalling = true;
     await log.append({ snapshot, entries: [] });
+    this.#isInstalling = false;
     this.#pauseEndsMs = ports.clock.monotonicMs() + (PAUSES_MS[this.#copyCount] ?? PAUSES_MS.at(-1)!);
     this.#copyCount += 1;
     restore(snapshot);

@@ -10,7 +10,13 @@
  * 3. **The first run is right,** because clients have received its results. A replica that differs has *diverged*. It
  *    applies nothing and answers no call, but still votes and stores entries. If it is elected, it only hands over.
  * 4. **A diverged replica copies the state of a member that has not diverged:** see `state-fetcher.ts`. If there is no
- *    such member, the group waits until an operator accepts the state of its leader.
+ *    such member, the group waits until an operator accepts the state that was right for longest.
+ *
+ * A state can also be *damaged*: changed by something other than a call. Healing must not spread that:
+ *
+ * 5. **If the calls agreed but the states differ, the majority is right:** see `comparisons.ts`. The others diverge,
+ *    also a leader. The digests since that comparison no longer count, because a damaged state may have produced them.
+ * 6. **A state is compared before it is copied,** and none is copied during a dispute: see `copy-guard.ts`.
  *
  * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/divergence.md` lists what the
  * comparison cannot see.
@@ -25,15 +31,20 @@ import {
 import {
   type CallsDiffered,
   describeDifferingCalls,
+  type Dispute,
   type Divergence,
   type FirstRun,
   getNodeName,
+  type MachineId,
+  MASTER_MACHINE,
   readLeaderKind,
 } from '../../protocol/index.js';
 import type { Entry } from '../../raft/index.js';
+import type { Comparisons, Difference, DivergenceFound, Finding } from '../../state-machine/index.js';
 import type { NodeView, ProposeOwn } from '../common/node-view.js';
 import type { Containment } from '../containment/containment.js';
 import { hasProposal } from '../containment/settlement.js';
+import { ComparisonReader } from './comparison-reader.js';
 import { DigestCheck, OWN_ENGINE } from './digest-check.js';
 
 interface VerificationOptions {
@@ -45,7 +56,9 @@ interface VerificationOptions {
   readonly onChange: () => void;
   /** Called if the group switches to other code while this node applies nothing. */
   readonly onSwitchSkipped: () => void;
-  readonly onDiverged: (calls: CallsDiffered) => void;
+  readonly onDiverged: (found: CallsDiffered | DivergenceFound) => void;
+  /** See `StateFetcher.isRestoring`. */
+  readonly isRestoring: () => boolean;
 }
 
 const isSwitch = (entry: Entry): boolean =>
@@ -55,13 +68,20 @@ const isSwitch = (entry: Entry): boolean =>
 export class Verification {
   /** The latest divergence of this process. It stays after its end, for operators. */
   divergence: Divergence | undefined;
-  /** Describes the latest divergence of this node, or of a member that has requested its state. */
+  /** Describes the latest divergence of this node, or of a member that was rejected or has requested its state. */
   report: string | undefined;
   /** A replay may be unable to pass this entry, because a member has diverged before it. 0 if none has. */
   unrepeatableIndex = 0;
+  /** The members that a {@link report} has named. */
+  readonly reportedMembers = new Set<string>();
+  /** The last entry that has rejected the state of this node; 0 if none has. Its earlier snapshots may be damaged. */
+  rejectedIndex = 0;
+  /** The same for any member. No rejected state reaches that entry, so it is the lowest index of a safe copy. */
+  minCopyIndex = 0;
+  readonly #reader: ComparisonReader;
   readonly #options: VerificationOptions;
   readonly #check: DigestCheck;
-  /** Resolves after the next entry or snapshot. Only set for {@link confirm}. */
+  /** See {@link whenProgressed}. */
   #progress: Deferred<void> | undefined;
   #digestAtLastTick = 0;
   #logging: Promise<unknown> | undefined;
@@ -70,6 +90,10 @@ export class Verification {
   constructor(options: VerificationOptions) {
     this.#options = options;
     this.#check = new DigestCheck(options.node.replica);
+    this.#reader = new ComparisonReader(options.node.replica, (finding, index) => {
+      if (finding.kind === 'difference') this.#reportDifference(finding.difference);
+      else this.#reject(finding, index);
+    });
   }
 
   // The first run
@@ -87,6 +111,7 @@ export class Verification {
     const { value } = this.#options.node.replica.digest;
     if (value === this.#digestAtLastTick) void this.logDigest();
     this.#digestAtLastTick = value;
+    this.#wake();
   }
 
   /** Makes a leader append its digest, if the log lacks it. Never rejects: a later tick tries again. */
@@ -103,7 +128,10 @@ export class Verification {
 
   /** Must receive all committed entries in order, before they are applied. */
   read(entries: readonly Entry[]): void {
-    for (const entry of entries) this.#check.read(entry);
+    for (const entry of entries) {
+      this.#check.read(entry);
+      this.#reader.read(entry);
+    }
     this.#update();
     if (this.hasDiverged && entries.some(isSwitch)) this.#options.onSwitchSkipped();
   }
@@ -123,7 +151,9 @@ export class Verification {
   /** Must be called after the snapshot of another member was restored. */
   restored(): void {
     this.#check.restart();
-    if (this.hasDiverged && !this.#check.difference) this.#resolve('has copied the state of another member');
+    this.#reader.restored();
+    if (this.hasDiverged && !this.#check.difference && !this.isRejected)
+      this.#resolve('has copied the state of another member');
     this.#update();
   }
 
@@ -136,8 +166,7 @@ export class Verification {
   async confirm(index: number): Promise<void> {
     while (!this.hasDiverged && !this.#isStopped) {
       if (!this.#check.isPending || this.#check.equalIndex >= index) return;
-      this.#progress ??= createDeferred();
-      await this.#progress.promise;
+      await this.whenProgressed();
     }
     throw new DecoraftError(
       'Cancelled',
@@ -150,9 +179,76 @@ export class Verification {
     return !this.#check.isPending || this.#check.equalIndex >= this.#options.node.replica.appliedIndex;
   }
 
+  /** Resolves after the next entry, snapshot or tick, and when the node stops. */
+  whenProgressed(): Promise<void> {
+    this.#progress ??= createDeferred();
+    return this.#progress.promise;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#wake();
+  }
+
+  // Damage
+
+  /** As of the last committed entry that this node has read. */
+  get comparisons(): Comparisons {
+    return this.#reader.comparisons;
+  }
+
+  get dispute(): Dispute | undefined {
+    if (!this.comparisons.dispute) return undefined;
+    const { index, machine, nodes } = this.comparisons.dispute;
+    const listNames = (hash: string): string =>
+      nodes
+        .filter((each) => each.hash === hash)
+        .map(({ node }) => getNodeName(node))
+        .join(', ');
+    const sides = Array.from(new Set(nodes.map(({ hash }) => hash)), listNames).join(' against ');
+    return {
+      index,
+      description: `machine ${this.#getName(machine)} differs at entry ${index} without a majority (${sides})`,
+    };
+  }
+
+  /** Whether a majority or an operator has rejected the current state of this node. */
+  get isRejected(): boolean {
+    return this.#options.node.replica.appliedIndex < this.rejectedIndex;
+  }
+
+  #reportDifference({ index, machine: id, minority, nodes }: Difference): void {
+    const { logger, onDiverged } = this.#options;
+    const machine = this.#getName(id);
+    const hashes = Object.fromEntries(nodes.map(({ hash, node }) => [node, hash]));
+    const message = `the state of machine ${machine} differs between servers at index ${index}`;
+    logger.log('error', message, { machine, index, nodes: hashes, minority });
+    onDiverged({ kind: 'diverged', index, machine, nodes, minority });
+  }
+
+  #reject({ machine, nodes, since }: Finding & { kind: 'rejection' }, index: number): void {
+    const { isRestoring, node } = this.#options;
+    const description =
+      machine === undefined
+        ? `an operator has kept another state of entry ${since}`
+        : `machine ${this.#getName(machine)} differed from the majority at entry ${since}`;
+    this.#check.discard(since, index);
+    this.noteUnrepeatable(index);
+    this.minCopyIndex = index;
+    // A copy that is being installed may come from a rejected member.
+    if (nodes.includes(node.id) || (this.hasDiverged && isRestoring())) {
+      this.rejectedIndex = index;
+      this.#diverge({ index: since, description, rightIndex: 0 });
+    } else if (this.hasDiverged && !this.#check.difference && !this.isRejected) {
+      this.#resolve('continues with its own state, because that of another member was damaged');
+      this.divergence = undefined;
+    }
+    for (const member of nodes) this.noteReport(member, description);
+  }
+
+  #getName(machine: MachineId): string {
+    if (machine === MASTER_MACHINE) return '*';
+    return this.#options.node.replica.machines.findName(machine) ?? `#${machine}`;
   }
 
   // Divergence
@@ -177,10 +273,9 @@ export class Verification {
   }
 
   /** Takes the state of this node out of service, until another one replaces it. */
-  diverge(index: number, description: string): void {
+  #diverge({ description, index, rightIndex }: Omit<Divergence, 'isResolved'>): void {
     const { logger, node, onChange } = this.#options;
-    if (this.hasDiverged) return;
-    this.divergence = { index, description, isResolved: false };
+    this.divergence = { index, description, rightIndex, isResolved: false };
     this.noteReport(node.id, description);
     logger.log('error', `this node has diverged, and runs no calls itself: ${description}`, { index });
     onChange();
@@ -195,6 +290,7 @@ export class Verification {
 
   /** Sets {@link report}. */
   noteReport(member: string, description: string): void {
+    this.reportedMembers.add(member);
     this.report = `node ${getNodeName(member)} had diverged: ${description}`;
   }
 
@@ -212,9 +308,9 @@ export class Verification {
   }
 
   #update(): void {
-    const { difference } = this.#check;
+    const { difference, equalIndex: rightIndex } = this.#check;
     if (difference && !this.hasDiverged) {
-      this.diverge(difference.index, describeDifferingCalls(difference));
+      this.#diverge({ index: difference.index, description: describeDifferingCalls(difference), rightIndex });
       this.#options.onDiverged(difference);
     }
     this.#wake();

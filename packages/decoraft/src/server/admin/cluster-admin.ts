@@ -12,6 +12,7 @@ import {
 import { connect } from '../../client/index.js';
 import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '../../placement/index.js';
 import {
+  type AcceptRequest,
   type CallDecision,
   DEFAULT_GROUP,
   encodeProposal,
@@ -315,15 +316,17 @@ export class ClusterAdmin {
   }
 
   /**
-   * Lets a group continue although none of its members has the acknowledged state. The state of the elected node
-   * becomes the right one, and the other members copy it. **Calls that clients have seen succeed may then have another
-   * result, or none.** An election can still discard the decision, so check that the group has a leader afterwards.
+   * Decides which state a group keeps, if no member has the acknowledged one, or if states differ without a majority.
+   * The other members copy it. **Calls that clients have seen succeed may then have another result, or none.** An
+   * election can still discard the decision, so check that the group has a leader afterwards.
    *
-   * @param index The `divergence.index` that {@link survey} reports for the elected node.
-   * @throws DecoraftError `NotFound` unless that node has diverged at this entry.
+   * @param index A `divergence.index` or `dispute.index` that {@link survey} reports.
+   * @param keep The ID of a running voter; required during a dispute. Default: the one that was right for longest.
+   * @throws DecoraftError `NotFound` for another index; `InvalidArgument` for another `keep`; without `keep`,
+   *   `Unavailable` while a voter may still reach the acknowledged state.
    */
-  acceptState(index: number): Promise<void> {
-    return this.#change(GROUP_METHOD.acceptState, encodeValue(index));
+  acceptState(index: number, keep?: string): Promise<void> {
+    return this.#change(GROUP_METHOD.acceptState, encodeValue({ index, keep } satisfies AcceptRequest));
   }
 
   async #readFaults(member: GroupMember, nodes: readonly NodeReport[]): Promise<FaultList | undefined> {

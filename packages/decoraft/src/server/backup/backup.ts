@@ -173,7 +173,7 @@ export class BackupService implements Service {
   }
 }
 
-/** Returns a snapshot with everything acknowledged before the call. */
+/** Returns a snapshot with everything acknowledged before the call, after comparing it with the other members. */
 async function takeCurrentSnapshot(
   node: RaftNode,
   log: LogStore,
@@ -186,7 +186,13 @@ async function takeCurrentSnapshot(
   // The first call may join a snapshot that began earlier.
   for (let calls = 0; calls < 2 && isStale(); calls++) await node.snapshots.take();
   const snapshot = await log.readSnapshot();
-  if (snapshot && snapshot.index >= minIndex) return snapshot;
-  await snapshot?.close();
-  throw new DecoraftError('Unavailable', `the snapshot of index ${minIndex} no longer exists; retry`);
+  try {
+    if (!snapshot || snapshot.index < minIndex)
+      throw new DecoraftError('Unavailable', `the snapshot of index ${minIndex} no longer exists; retry`);
+    await node.copyGuard.approve(snapshot.index);
+    return snapshot;
+  } catch (thrown) {
+    await snapshot?.close();
+    throw thrown;
+  }
 }

@@ -310,7 +310,9 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       while (node.containment.completeIndex < appliedIndex) await node.reads.linearize();
     },
     takeSnapshot: () => node.snapshots.take(),
-    takeQuietSnapshot: () => node.snapshots.renew(),
+    takeQuietSnapshot: () =>
+      node.copyGuard.saveCompared(() => node.snapshots.renew().then(() => log.snapshot()!.index)),
+    approveSnapshot: (index) => node.copyGuard.approve(index),
   };
 }
 

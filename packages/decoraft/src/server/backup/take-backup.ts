@@ -8,6 +8,7 @@ import {
 import {
   type Clock,
   DecoraftError,
+  getDetail,
   hasCode,
   NO_BYTES,
   retry,
@@ -179,12 +180,13 @@ async function downloadAll(options: Omit<Download, 'group'>): Promise<readonly B
   return [...descriptions.values()];
 }
 
-/** Retries during elections: only a leader knows what is committed. */
+/** Retries during elections, because only a leader knows what is committed, and while a node replaces its state. */
 function retryDuringElection<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
   const endMs = systemClock.monotonicMs() + MAX_ELECTION_MS;
   const getDelayMs = (thrown: unknown): number | undefined => {
-    const isElection = hasCode(DecoraftError.from(thrown).cause, 'NoLeader', 'NotLeader');
-    return isElection && systemClock.monotonicMs() <= endMs ? ELECTION_RETRY_MS : undefined;
+    const { cause } = DecoraftError.from(thrown);
+    const isTransient = hasCode(cause, 'NoLeader', 'NotLeader') || getDetail(cause, 'hasDiverged') === true;
+    return isTransient && systemClock.monotonicMs() <= endMs ? ELECTION_RETRY_MS : undefined;
   };
   return retry(work, { clock: systemClock, signal, getDelayMs });
 }

@@ -44,7 +44,6 @@ export interface Applied extends Reply {
 /** An instruction from an applied entry to the host of the replica; the same on every replica. */
 export type Effect =
   | StateCheckDue
-  | DivergenceFound
   | DeliveryFailed
   | HookFailed
   | MachineUpgraded
@@ -93,32 +92,6 @@ interface MachineRemoved {
 interface EntitiesPurged {
   readonly kind: 'entities-purged';
   readonly index: number;
-}
-
-/** Nodes that have applied the same log have different states. */
-export interface DivergenceFound {
-  readonly kind: 'diverged';
-  /**
-   * The log index at which the states were compared. The cause lies before it, after the last check without
-   * differences.
-   */
-  readonly index: number;
-  /**
-   * The registered name of the machine, `#` and its ID if it is not registered, or `*` for state outside of
-   * machines.
-   */
-  readonly machine: string;
-  /** The nodes that have reported a hash, by ID. */
-  readonly nodes: readonly NodeHash[];
-  /**
-   * The nodes that differ from a majority of all requested nodes; empty if no such majority has reported yet.
-   */
-  readonly minority: readonly string[];
-}
-
-export interface NodeHash {
-  readonly node: string;
-  readonly hash: string;
 }
 
 /**
