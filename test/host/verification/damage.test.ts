@@ -124,6 +124,21 @@ describe.each(PLACES)('damage in %s', (where) => {
       expect.stringContaining(`node ${id} had diverged: machine thread differed from the majority`),
     ]);
   });
+
+  it.each(['a', 'b'])(
+    'of node %s is replaced although a command reads it before any comparison',
+    async (id) => {
+      await start(where);
+      // An entity then has the damage only in its cached copy.
+      await compare();
+      await cluster.pass(300);
+      damage(id);
+      await pin();
+      await expectHealed(PINNED, [id]);
+      await crash('a', 'b', 'c');
+      await expectHealed(PINNED, [id]);
+    },
+  );
 });
 
 describe('a damaged leader', () => {
@@ -200,6 +215,16 @@ describe('without a majority', () => {
     await expectHealed(PINNED, ['a']);
     expect(getNode('b').verification.divergence).toBeUndefined();
     await crash('a', 'b', 'c');
+    await expectHealed(PINNED, ['a']);
+  });
+
+  it('a value that two nodes have read differently waits for the third', async () => {
+    await start();
+    await cluster.stopNode('c');
+    damage('a');
+    await pin();
+    await untilDisputed();
+    await cluster.startNode('c');
     await expectHealed(PINNED, ['a']);
   });
 

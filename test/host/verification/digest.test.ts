@@ -13,9 +13,11 @@ import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../../state-machine/entities/entity-log.js';
 import { defineRelease } from '../../support/releases.js';
+import { getRawInstance } from '../../support/damage.js';
 
 /** @param input Stands for anything that is not in the log. It is 0 on one replica, and 1 on the other. */
 type Command = (self: Plain, input: number) => unknown;
+type Damage = (self: Plain) => unknown;
 
 let running: (self: Plain) => unknown;
 
@@ -57,7 +59,13 @@ defineOperations(
 );
 
 /** Runs the command on an instance that exists already, and returns the digest. */
-function getDigest(machine: StateMachine, args: readonly string[], command: Command, input: number): number {
+function getDigest(
+  machine: StateMachine,
+  args: readonly string[],
+  command: Command,
+  input: number,
+  damage?: Damage,
+): Replica['digest'] {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register('subject', machine);
   replica.register('receivers', entities(Plain));
@@ -75,8 +83,9 @@ function getDigest(machine: StateMachine, args: readonly string[], command: Comm
   running = () => undefined;
   expect(run(1).outcome).toMatchObject({ kind: 'value' });
   running = (self) => command(self, input);
+  damage?.(getRawInstance(replica, 'subject', args[0]) as Plain);
   run(2);
-  return replica.digest.value;
+  return replica.digest;
 }
 
 function fail(message: string, code?: string): never {
@@ -143,15 +152,41 @@ const HARMLESS: Record<string, Command> = {
   'a read': (self, input) => void self.list[input]!.count,
 };
 
+const DAMAGES: Record<string, Damage> = {
+  'a field': (self) => (self.any = 1),
+  'a property': (self) => (self.document.text = '?'),
+  'an element': (self) => (self.list[1]!.count = 1),
+  'the length of an array': (self) => self.list.pop(),
+  'a value of a map': (self) => (self.map.get(1)!.count = 1),
+  'a key of a map': (self) => self.map.set(2, { count: 0 }).delete(1),
+  'a member of a set': (self) => ([...self.set][1]!.count = 1),
+  'a date': (self) => self.date.setTime(6),
+  bytes: (self) => (self.bytes[1] = 1),
+};
+
+const readAll = ({ any, bytes, date, document, list, map, record, rows, set }: Plain): string =>
+  JSON.stringify([any, bytes, date, document, list, [...map], map.has(0), record, rows.get(1), [...set]]);
+
 describe.each<[string, () => StateMachine, string[]]>([
   ['a single machine', () => new Plain(), []],
   ['an entity', () => entities(Plain), ['key']],
 ])('the digest of %s', (_, create, args) => {
   const countDigests = (command: Command): number =>
-    new Set([0, 0, 1].map((input) => getDigest(create(), args, command, input))).size;
+    new Set([0, 0, 1].map((input) => getDigest(create(), args, command, input).value)).size;
 
   it.each(Object.entries(DIFFERENT))('covers %s', (_name, command) => {
     expect(countDigests(command)).toBe(2);
+  });
+
+  it.each(Object.entries({ ...DIFFERENT, ...HARMLESS }))('does not take %s for damage', (_name, command) => {
+    const readBack: Command = (self, input) => [command(self, input) === 0, readAll(self)];
+    const [one, other] = [0, 1].map((input) => getDigest(create(), args, readBack, input).reads);
+    expect(one!.findConflict([...other!.list(0)])).toBeUndefined();
+  });
+
+  it.each(Object.entries(DAMAGES))('shows that a command has read damage in %s', (_name, damage) => {
+    const [one, other] = [undefined, damage].map((each) => getDigest(create(), args, readAll, 0, each).reads);
+    expect(one!.findConflict([...other!.list(0)])).toBeDefined();
   });
 
   it.each(Object.entries(HARMLESS))('ignores %s', (_name, command) => {
@@ -173,4 +208,18 @@ it('the digest covers the initial value of a field that a release adds', () => {
     return log.replica.digest.value;
   });
   expect(new Set(digests).size).toBe(2);
+});
+
+it('a constructor that differs is not taken for damage', () => {
+  let count = 0;
+  class Numbered extends Plain {
+    override any = ++count;
+  }
+  defineOperations(
+    Numbered,
+    'machine Plain\ncmd run(): unknown\ncmd receive(value: number): void\nsub onChange(key: number): number\n',
+  );
+  const [one, other] = [0, 1].map(() => getDigest(entities(Numbered), ['key'], readAll, 0));
+  expect(one!.value).not.toBe(other!.value);
+  expect(one!.reads.findConflict([...other!.reads.list(0)])).toBeUndefined();
 });

@@ -139,8 +139,13 @@ test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
 );
 
-test('a damaged leader is healed', () =>
-  expectNoViolation(SEED, 'damage damagedLeader=1 damageAtMs=1500 durationMs=3000', 'transfer snapshot'));
+test.each([0, 1])('a damaged leader is healed: readsDamage=%i', (reads) =>
+  expectNoViolation(
+    SEED,
+    `damage damagedLeader=1 readsDamage=${reads} damageAtMs=1500 durationMs=3000`,
+    'transfer snapshot',
+  ),
+);
 
 test.each(seeds(1))('no node ends for a lack of file descriptors: seed %i', (seed) =>
   expectNoViolation(

@@ -1,6 +1,6 @@
 /** The comparison of repeated runs with the first: as the log, the nodes and operators exchange it. */
 import type { ByteReader, ByteWriter } from '../base/index.js';
-import { DEFAULT_GROUP } from './ids.js';
+import { DEFAULT_GROUP, type MachineId } from './ids.js';
 
 /** A leader's record of the calls up to some entry. Every later run of those calls is compared with it. */
 export interface FirstRun {
@@ -27,6 +27,30 @@ export function encodeEngine(version: string): number {
 
 export function formatEngine(engine: number): string {
   return `${engine >>> 16}.${(engine >>> 8) & 0xff}.${engine & 0xff}`;
+}
+
+/** A value that a command has found in the state: see `ReadTrace`. */
+export interface StateRead {
+  /** The entry and the machine of the command. */
+  readonly index: number;
+  readonly machine: MachineId;
+  /** Equal on replicas that must find the same value. */
+  readonly place: number;
+  /** A hash of the value. */
+  readonly value: number;
+}
+
+export function writeStateRead(writer: ByteWriter, { index, machine, place, value }: StateRead): void {
+  writer.u53(index).u32(machine).u53(place).u32(value);
+}
+
+export function readStateRead(reader: ByteReader): StateRead {
+  return {
+    index: reader.u53(),
+    machine: reader.u32() as MachineId,
+    place: reader.u53(),
+    value: reader.u32(),
+  };
 }
 
 /** Calls have had another outcome or effect on this node than in their first run. */

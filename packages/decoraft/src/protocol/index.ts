@@ -357,6 +357,7 @@ export {
   type AcceptRequest,
   DIFFERING_STATES,
   type Dispute,
+  type StateRead,
   type Divergence,
   encodeEngine,
   type FirstRun,

@@ -9,7 +9,15 @@ import {
   unreachable,
   withAttribution,
 } from '../base/index.js';
-import { FIRST_RUN_BYTES, type FirstRun, readFirstRun, writeFirstRun } from './digests.js';
+import {
+  FIRST_RUN_BYTES,
+  type FirstRun,
+  readFirstRun,
+  readStateRead,
+  type StateRead,
+  writeFirstRun,
+  writeStateRead,
+} from './digests.js';
 import type { FaultReport, VerdictProposal } from './faults.js';
 import {
   type GroupLimits,
@@ -169,6 +177,8 @@ export interface StateCheckProposal {
   readonly nodes: readonly string[];
   /** The servers among {@link nodes} that do not count towards a majority. */
   readonly learners: readonly string[];
+  /** Set to compare only one earlier read of the leader, in place of the whole states. */
+  readonly read?: StateRead | undefined;
 }
 
 /** Proposed by each server: its reply to a {@link StateCheckProposal}. */
@@ -373,6 +383,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
     case 'state-check':
       writeTexts(writer, proposal.nodes);
       writeTexts(writer, proposal.learners);
+      writer.u8(proposal.read ? 1 : 0);
+      if (proposal.read) writeStateRead(writer, proposal.read);
       return writer.finish();
     case 'reject-states':
       writeTexts(writer.u53(proposal.index), proposal.nodes);
@@ -476,7 +488,12 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         })),
       };
     case 'state-check':
-      return { kind, nodes: readTexts(reader), learners: readTexts(reader) };
+      return {
+        kind,
+        nodes: readTexts(reader),
+        learners: readTexts(reader),
+        ...(reader.u8() === 1 && { read: readStateRead(reader) }),
+      };
     case 'reject-states':
       return { kind, index: reader.u53(), nodes: readTexts(reader) };
     case 'state-hashes':

@@ -58,6 +58,7 @@ const proposals: readonly Proposal[] = [
     ],
   },
   { kind: 'state-check', nodes: ['a', 'b'], learners: ['b'] },
+  { kind: 'state-check', nodes: [], learners: [], read: { index: 7, machine, place: 2 ** 52, value: 9 } },
   { kind: 'reject-states', index: 7, nodes: ['a'] },
   { kind: 'advance-time' },
   { kind: 'user-turns', users: ['ada', 'eve'] },

@@ -126,4 +126,25 @@ export const VERIFICATION: readonly Mutation[] = [
     replace: '0',
     test,
   },
+  {
+    name: 'healing: a leader that has read damage gives its state',
+    file: `${SOURCES}/host/services/divergence-service.ts`,
+    find: 'findConflict(reads)',
+    replace: 'findConflict([])',
+    test: damageTest,
+  },
+  {
+    name: 'healing: a command that reads its own write counts as damaged',
+    file: `${SOURCES}/state-machine/state/undo-log.ts`,
+    find: 'this.#traceWrite(path, path.id, key, value);',
+    replace: 'void 0;',
+    test: 'test/host/verification/digest.test.ts',
+  },
+  {
+    name: 'healing: a constructor that differs counts as damage',
+    file: `${SOURCES}/state-machine/replica/calls/attempt.ts`,
+    find: ' || participant.hasNewFields',
+    replace: '',
+    test: 'test/host/verification/digest.test.ts',
+  },
 ];

@@ -58,7 +58,7 @@ export class RaftNode implements NodeView {
   readonly containment: Containment;
   readonly verification: Verification;
   readonly fetcher: Pick<StateFetcher, 'isRestoring' | 'progress'>;
-  readonly checker: Pick<DivergenceChecker, 'compare'>;
+  readonly checker: Pick<DivergenceChecker, 'compare' | 'compareRead'>;
   readonly copyGuard: CopyGuard;
   readonly health: NodeHealth;
   readonly #options: RaftNodeOptions;

@@ -15,7 +15,7 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
 
   async function offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(host);
-    const { cause, member, minIndex } = decodeValue(payload) as StateRequest;
+    const { cause, member, minIndex, reads } = decodeValue(payload) as StateRequest;
     checkSender(node, member, call);
     const { replica, verification } = node;
     if (node.isLeader && node.status().lastIndex < minIndex)
@@ -24,6 +24,12 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     node.copyGuard.assertIntact(replica.appliedIndex);
     if (replica.appliedIndex < minIndex)
       throw createRefusal('Unavailable', `it has not applied entry ${minIndex} yet`);
+    const conflict = replica.digest.reads.findConflict(reads);
+    if (conflict) {
+      await node.checker.compareRead(conflict, member.id);
+      const problem = `it has read another value in entry ${conflict.index}, so the majority must decide`;
+      throw createRefusal('Unavailable', problem, { hasOtherRead: true });
+    }
     verification.noteReport(member.id, cause);
     // A large snapshot outlasts the request. The repeated request must not start another one.
     if (offers.get(member.id)?.minIndex !== minIndex) {

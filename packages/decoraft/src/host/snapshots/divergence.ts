@@ -13,6 +13,7 @@ import {
   GROUP_METHOD,
   type MachineHash,
   type StateHashesProposal,
+  type StateRead,
 } from '../../protocol/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { StateCheckDue } from '../../state-machine/index.js';
@@ -53,7 +54,7 @@ export interface DivergenceCheckerOptions {
   readonly proposeOwn: ProposeOwn;
   readonly service: number;
   readonly group: GroupState;
-  readonly verification: Pick<Verification, 'comparisons'>;
+  readonly verification: Pick<Verification, 'comparisons' | 'findReadValue'>;
   readonly settings: HostSettings;
   readonly ports: HostPorts;
   readonly yieldToEventLoop: YieldToEventLoop;
@@ -100,6 +101,7 @@ export class DivergenceChecker {
   /** Must be called on every tick. */
   tick(): void {
     const { group, node, ports, verification } = this.#options;
+    this.#reportReads();
     if (!verification.comparisons.dispute || !node.isLeader) return;
     const intervalMs = DISPUTE_INTERVAL_MS * getIntervalFactor(group.snapshotBytes);
     if (ports.clock.monotonicMs() >= this.#proposedAtMs + intervalMs) void this.#proposeCheck();
@@ -123,6 +125,31 @@ export class DivergenceChecker {
       () => undefined,
     );
     return response ? (decodeValue(response) as number) : 0;
+  }
+
+  /** Makes a leader compare one of its reads, for which `member` has found another value. Never rejects. */
+  async compareRead(read: StateRead, member: string): Promise<void> {
+    const { node, verification } = this.#options;
+    const isOpen = verification.comparisons.open.some(
+      (each) => each.read?.place === read.place && each.awaited.includes(member),
+    );
+    if (node.isLeader && !isOpen) await this.#proposeCheck(undefined, read);
+  }
+
+  /** A node that has diverged never applies the entry of such a comparison, so this does not wait for it. */
+  #reportReads(): void {
+    const { node, verification } = this.#options;
+    for (const { awaited, index, read } of verification.comparisons.open) {
+      if (!read || !awaited.includes(node.id) || this.#reporting.has(index)) continue;
+      const value = verification.findReadValue(read);
+      if (value === undefined) continue;
+      // The place already includes the digest.
+      void this.#reportHashes(
+        index,
+        0,
+        Promise.resolve([{ machine: read.machine, hash: value.toString(16) }]),
+      );
+    }
   }
 
   /** Returns how many entries after `index` may be reports of the last comparison. */
@@ -183,7 +210,7 @@ export class DivergenceChecker {
     return group.replica.checks.countAhead(index, node.id);
   }
 
-  async #proposeCheck(recipient?: string): Promise<number> {
+  async #proposeCheck(recipient?: string, read?: StateRead): Promise<number> {
     const { group, node, ports, proposeOwn } = this.#options;
     const ids = getMemberIds(group.configuration).filter((id) => id !== recipient);
     // The order of the turns, see `SnapshotTurn`.
@@ -192,7 +219,7 @@ export class DivergenceChecker {
     this.#isProposing = true;
     this.#proposedAtMs = ports.clock.monotonicMs();
     try {
-      return (await proposeOwn({ kind: 'state-check', nodes, learners })).index;
+      return (await proposeOwn({ kind: 'state-check', nodes, learners, read })).index;
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
       ports.logger.log('debug', 'could not start a comparison of states', { reason });

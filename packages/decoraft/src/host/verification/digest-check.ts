@@ -30,6 +30,8 @@ export class DigestCheck {
   difference: CallsDiffered | undefined;
   /** The last entry at which the digests were equal, or at which the check has started. */
   equalIndex = 0;
+  /** The entry after which the check has started. This process has run all later ones. */
+  startIndex = 0;
   /** The digest in the last entry that was read, or else that of the replica at the start. */
   loggedDigest: number;
   readonly #replica: Pick<Replica, 'appliedIndex' | 'digest'>;
@@ -88,6 +90,7 @@ export class DigestCheck {
   restart(): void {
     const { appliedIndex: index, digest } = this.#replica;
     this.difference = undefined;
+    this.startIndex = index;
     this.equalIndex = index;
     this.#appliedIndex = index;
     this.#own = [{ index, digest: digest.value, methods: [] }];

@@ -1,5 +1,5 @@
 import { DecoraftError, getDetail, getErrorMessage, hasCode } from '../../base/index.js';
-import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
+import { getNodeName, GROUP_METHOD, type StateRead } from '../../protocol/index.js';
 import type { LogStore, NodeId, SnapshotMetadata } from '../../raft/index.js';
 import { encodeValue } from '../../rpc/index.js';
 import type { NodeView } from '../common/node-view.js';
@@ -24,6 +24,8 @@ export interface StateRequest {
   readonly minIndex: number;
   /** See `Divergence.description`. */
   readonly cause: string;
+  /** See `Verification.listSuspectReads`. */
+  readonly reads: readonly StateRead[];
 }
 
 interface StateFetcherOptions {
@@ -31,7 +33,10 @@ interface StateFetcherOptions {
   readonly service: number;
   readonly log: LogStore;
   readonly ports: HostPorts;
-  readonly verification: Pick<Verification, 'dispute' | 'divergence' | 'hasDiverged' | 'minCopyIndex'>;
+  readonly verification: Pick<
+    Verification,
+    'dispute' | 'divergence' | 'hasDiverged' | 'listSuspectReads' | 'minCopyIndex'
+  >;
   readonly checker: Pick<DivergenceChecker, 'isReporting'>;
   readonly receiver: Pick<SnapshotReceiver, 'download' | 'isDownloading'>;
   /** Whether another member runs the calls of clients. */
@@ -120,6 +125,8 @@ export class StateFetcher {
         const reason =
           getDetail(thrown, 'hasDiverged') === true ? 'it has diverged too' : getErrorMessage(thrown);
         failures.push(`${getNodeName(id)}: ${reason}`);
+        // Another member may have a copy of the same state, without its reads.
+        if (getDetail(thrown, 'hasOtherRead') === true) break;
       }
     }
     this.#failures = failures;
@@ -132,7 +139,12 @@ export class StateFetcher {
     const minIndex = Math.max(node.replica.visibleIndex + 1, verification.minCopyIndex);
     const call = { address, service, signal, method: GROUP_METHOD.offerState };
     const member = { cluster: node.cluster, disk: node.disk, id: node.id };
-    const request: StateRequest = { member, minIndex, cause: verification.divergence!.description };
+    const request: StateRequest = {
+      member,
+      minIndex,
+      cause: verification.divergence!.description,
+      reads: verification.listSuspectReads(),
+    };
     const offer = await requestOffer(ports, call, encodeValue(request));
     if (receiver.isDownloading) throw new DecoraftError('Cancelled', 'the leader is sending a snapshot');
     await receiver.download(offer, signal);

@@ -16,7 +16,8 @@
  *
  * 5. **If the calls agreed but the states differ, the majority is right:** see `comparisons.ts`. The others diverge,
  *    also a leader. The digests since that comparison no longer count, because a damaged state may have produced them.
- * 6. **A state is compared before it is copied,** and none is copied during a dispute: see `copy-guard.ts`.
+ * 6. **The majority is also right if a call has differed because it has read another value:** see `read-trace.ts`.
+ * 7. **A state is compared before it is copied,** and none is copied during a dispute: see `copy-guard.ts`.
  *
  * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/divergence.md` lists what the
  * comparison cannot see.
@@ -38,6 +39,7 @@ import {
   type MachineId,
   MASTER_MACHINE,
   readLeaderKind,
+  type StateRead,
 } from '../../protocol/index.js';
 import type { Entry } from '../../raft/index.js';
 import type { Comparisons, Difference, DivergenceFound, Finding } from '../../state-machine/index.js';
@@ -46,6 +48,9 @@ import type { Containment } from '../containment/containment.js';
 import { hasProposal } from '../containment/settlement.js';
 import { ComparisonReader } from './comparison-reader.js';
 import { DigestCheck, OWN_ENGINE } from './digest-check.js';
+
+/** The damaged value precedes the first call that differs, so the later reads matter less. */
+const MAX_SUSPECT_READS = 20_000;
 
 interface VerificationOptions {
   readonly node: Pick<NodeView, 'id' | 'replica'>;
@@ -215,6 +220,24 @@ export class Verification {
   /** Whether a majority or an operator has rejected the current state of this node. */
   get isRejected(): boolean {
     return this.#options.node.replica.appliedIndex < this.rejectedIndex;
+  }
+
+  /** Lists what the calls that may have differed have read here. */
+  listSuspectReads(): readonly StateRead[] {
+    if (this.isRejected) return [];
+    return [...this.#options.node.replica.digest.reads.list(this.#check.equalIndex)].slice(
+      0,
+      MAX_SUSPECT_READS,
+    );
+  }
+
+  /** Returns the value that this node has found in place of a leader's read; `undefined` if it cannot tell yet. */
+  findReadValue(read: StateRead): number | undefined {
+    const { equalIndex, startIndex } = this.#check;
+    if (read.index <= startIndex) return undefined;
+    // Under load, the trace of a node that has continued may have dropped the read.
+    const hasAgreed = read.index <= equalIndex;
+    return this.#options.node.replica.digest.reads.findValue(read) ?? (hasAgreed ? read.value : undefined);
   }
 
   #reportDifference({ index, machine: id, minority, nodes }: Difference): void {

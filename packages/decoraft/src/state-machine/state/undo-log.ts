@@ -37,6 +37,7 @@ import {
   ShallowCopy,
 } from './object-graph.js';
 import { interceptClones } from './structured-clone.js';
+import { ACCESS, type Access, hashField, type ObjectId, type ReadTrace } from './read-trace.js';
 import { digestWrites, getField, hashValue, type Path, REMOVED, type Write } from './value-digest.js';
 
 /** Reading this key from a proxy returns its handler. */
@@ -45,6 +46,12 @@ const HANDLER = Symbol('decoraft.handler');
 export const ABORTED = new Error('the undo log cannot record this command, which will run again');
 /** The errors of native functions that received a proxy. */
 const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
+
+/** An object of the state. */
+interface Traced extends Path {
+  /** `undefined` unless its reads are traced: see `read-trace.ts`. */
+  id: ObjectId | undefined;
+}
 
 export class UndoLog implements Owner {
   /** Whether something could not be recorded. Then the command must run again. */
@@ -56,6 +63,7 @@ export class UndoLog implements Owner {
   /** For each object that the command has read or stored: its proxy, its original, or the object itself. */
   readonly #visible = new Map<object, object>();
   readonly #machine: NamedMachine;
+  #reads: ReadTrace | undefined;
   readonly #intake = new Intake(this);
   readonly #undo: (() => void)[] = [];
   readonly #deferred: (() => void)[] = [];
@@ -111,6 +119,37 @@ export class UndoLog implements Owner {
     this.#wrapFields();
   }
 
+  /** Adds the fields, and all later reads, to a trace. Must directly follow {@link open}. */
+  traceReads(reads: ReadTrace, instance: ObjectId): void {
+    const { names: pending } = this.#machine.pending;
+    this.#reads = reads;
+    let sum = 0;
+    for (let at = 0; at < this.#names.length; at++) {
+      const name = this.#names[at]!;
+      const value = this.#values[at];
+      if (value === undefined || isEvent(value) || pending.has(name)) continue;
+      const hash = hashField(name, value);
+      sum = (sum + hash) | 0;
+      const handler = isReference(value) ? this.#findPath(value) : undefined;
+      if (handler?.key === name) handler.id = instance ^ hash;
+    }
+    reads.read(instance, ACCESS.value, 0, sum);
+  }
+
+  /** Adds a read to the trace. A key that is an object cannot be named on another replica. */
+  noteRead(holder: Traced | undefined, access: Access, key: unknown, value: unknown): ObjectId | undefined {
+    if (holder?.id === undefined || isReference(key)) return undefined;
+    return this.#reads!.read(holder.id, access, key, value);
+  }
+
+  #traceWrite(holder: Traced, id: ObjectId, key: unknown, value: unknown): void {
+    if (!isReference(key)) return this.#reads!.write(id, key, value);
+    // A splice has its range as the key, and its new elements as the value.
+    if (holder instanceof ArrayHandler)
+      for (const part of [key, value].flat()) this.#reads!.write(id, ALL_KEYS, part);
+    else holder.id = undefined;
+  }
+
   /** Marks the run as aborted if an error shows that native code has received a proxy. */
   noteError(thrown: unknown): void {
     if (!(thrown instanceof Error && PROXY_REJECTED.test(thrown.message))) return;
@@ -141,7 +180,8 @@ export class UndoLog implements Owner {
   }
 
   /** Notes a change for {@link addWritesTo}. */
-  noteWrite(path: Path | undefined, key: unknown, value: unknown): void {
+  noteWrite(path: Traced | undefined, key: unknown, value: unknown): void {
+    if (path?.id !== undefined) this.#traceWrite(path, path.id, key, value);
     (path ? this.#writes : this.#fieldWrites).push({ path, key, value });
   }
 
@@ -185,10 +225,11 @@ export class UndoLog implements Owner {
    *
    * @param parent The object that has the value under `key`.
    */
-  wrap(value: unknown, parent?: Path, key?: unknown): unknown {
+  wrap(value: unknown, parent?: Traced, key?: unknown): unknown {
+    const id = this.noteRead(parent, ACCESS.value, key, value);
     if (!isReference(value)) return value;
     let visible = this.#visible.get(value);
-    if (!visible) this.#visible.set(value, (visible = this.#track(value, parent, key)));
+    if (!visible) this.#visible.set(value, (visible = this.#track(value, parent, key, id)));
     return visible;
   }
 
@@ -211,8 +252,9 @@ export class UndoLog implements Owner {
     return isOwned ? value : undefined;
   }
 
-  #track(value: object, parent: Path | undefined, key: unknown): object {
+  #track(value: object, parent: Traced | undefined, key: unknown, id: ObjectId | undefined): object {
     const kind = getKind(value);
+    if (kind !== 'plain' || Array.isArray(value)) this.noteRead(parent, ACCESS.content, key, value);
     if (kind === 'date' || kind === 'binary') {
       this.observer?.expose(value);
       const content = saveContent(value);
@@ -227,6 +269,7 @@ export class UndoLog implements Owner {
     if (!handler) return value;
     handler.parent = parent;
     handler.key = key;
+    handler.id = id;
     return handler.proxy;
   }
 
@@ -327,13 +370,14 @@ export function unwrap(value: unknown): unknown {
 }
 
 /** The traps of one proxy. Every change aborts the run, unless a subclass records it. */
-abstract class Handler<Target extends object> implements ProxyHandler<Target>, Path {
+abstract class Handler<Target extends object> implements ProxyHandler<Target>, Traced {
   declare readonly log: UndoLog;
   declare readonly target: Target;
   declare readonly proxy: Target;
   declare parent: Path | undefined;
   declare key: unknown;
   declare hash: number | undefined;
+  declare id: ObjectId | undefined;
 
   constructor(log: UndoLog, target: Target, proxied = target) {
     this.log = log;
@@ -342,6 +386,7 @@ abstract class Handler<Target extends object> implements ProxyHandler<Target>, P
     this.parent = undefined;
     this.key = undefined;
     this.hash = undefined;
+    this.id = undefined;
   }
 
   set(_target: Target, _key: string | symbol, _value: unknown, _receiver: unknown): boolean {
@@ -418,8 +463,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     this.log.observer?.read(target, key);
     if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
     const value = (target as Properties)[key];
-    if (!isReference(value)) return value;
-    if (Object.hasOwn(target, key)) return this.log.wrap(value, this, key);
+    if (!isReference(value) || Object.hasOwn(target, key)) return this.log.wrap(value, this, key);
     // The command would go on to change an object of the program.
     return key === '__proto__' ? this.log.refuse('a prototype', key) : value;
   }
@@ -645,7 +689,7 @@ class CollectionHandler extends Handler<Collection> {
     const isAdded = this.#added?.has(key);
     if (!isAdded && (this.#isCleared || this.#deleted?.has(key))) return undefined;
     const value = (isAdded ? this.#added! : (target as Map<unknown, unknown>)).get(key);
-    return isReference(value) ? log.wrap(value, this, log.toPathKey(key)) : value;
+    return log.wrap(value, this, isReference(value) ? log.toPathKey(key) : key);
   }
 
   write(key: unknown, value: unknown): Collection {
@@ -685,7 +729,7 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   wrapKey(key: unknown): unknown {
-    return this.wrapValue(key, key);
+    return isReference(key) ? this.wrapValue(key, key) : key;
   }
 
   wrapValue(key: unknown, value: unknown): unknown {
@@ -698,7 +742,14 @@ class CollectionHandler extends Handler<Collection> {
     return Object.defineProperty(this.#generate(toItem), 'return', { value: undefined });
   }
 
-  *#generate<Item>(toItem: (key: unknown, value: unknown) => Item): Generator<Item> {
+  *#generate<Item>(convert: (key: unknown, value: unknown) => Item): Generator<Item> {
+    const iteration = this.log.noteRead(this, ACCESS.key, ALL_KEYS, 0) ?? 0;
+    let count = 0;
+    const toItem = (key: unknown, value: unknown): Item => {
+      count += 1;
+      this.log.noteRead(this, ACCESS.key, iteration + count, key);
+      return convert(key, value);
+    };
     this.#cursor ??= this.target.keys();
     while (!this.#first || (!this.#first.done && !this.#isKept(this.#first.value)))
       this.#first = this.#cursor.next();
@@ -733,7 +784,11 @@ class CollectionHandler extends Handler<Collection> {
 }
 
 const SHARED_METHODS: Record<string, Method<CollectionHandler>> = {
-  has: (self, key) => self.contains(self.log.find(key)),
+  has: (self, key) => {
+    const isPresent = self.contains(self.log.find(key));
+    self.log.noteRead(self, ACCESS.presence, key, isPresent);
+    return isPresent;
+  },
   delete: (self, key) => self.remove(self.log.find(key)),
   clear: (self) => self.clear(),
   keys: (self) => self.iterate((key) => self.wrapKey(key)),

@@ -22,7 +22,7 @@ const MAX_COMPARISONS = 16;
 type Report = Pick<StateHashesProposal, 'digest' | 'hashes' | 'node'>;
 
 /** A comparison that lacks a report, or has a difference. */
-export interface Comparison {
+interface Comparison extends Pick<StateCheckProposal, 'read'> {
   /** The entry that has started it. */
   readonly index: number;
   readonly voters: readonly string[];
@@ -117,11 +117,11 @@ export class Comparisons {
     return findings;
   }
 
-  #begin(index: number, { learners, nodes }: StateCheckProposal): void {
+  #begin(index: number, { learners, nodes, read }: StateCheckProposal): void {
     // All other members have been removed, or are about to copy a state.
     this.#keepMembers((node) => nodes.includes(node));
     const voters = nodes.filter((node) => !learners.includes(node));
-    this.open = [...this.open, { index, voters, awaited: nodes, reports: [] }];
+    this.open = [...this.open, { index, read, voters, awaited: nodes, reports: [] }];
   }
 
   #addReport({ digest, hashes, index, node }: StateHashesProposal): void {
@@ -129,6 +129,7 @@ export class Comparisons {
     if (!comparison?.awaited.includes(node)) return;
     comparison.awaited = comparison.awaited.filter((other) => other !== node);
     comparison.reports = [...comparison.reports, { node, digest, hashes }];
+    if (comparison.read) return;
 
     // A restart or a command may have replaced the damaged value.
     const equal = this.listEqual(index, node);
@@ -143,7 +144,7 @@ export class Comparisons {
   #reject({ index, nodes }: RejectStatesProposal): readonly Finding[] {
     if (this.dispute?.index !== index) return [];
     this.#keepMembers((node) => !nodes.includes(node));
-    return [{ kind: 'rejection', nodes, since: index, machine: undefined }];
+    return [{ kind: 'rejection', nodes, since: getStateIndex(this.find(index)!), machine: undefined }];
   }
 
   /** Rejects the minorities of all comparisons up to the first dispute. */
@@ -156,7 +157,7 @@ export class Comparisons {
         const { machine, minority: nodes } = difference;
         if (nodes.length === 0) continue;
         findings.push({ kind: 'difference', difference });
-        findings.push({ kind: 'rejection', nodes, since: comparison.index, machine });
+        findings.push({ kind: 'rejection', nodes, since: getStateIndex(comparison), machine });
         this.#keepMembers((node) => !nodes.includes(node));
       }
       [this.dispute] = listDifferences(comparison);
@@ -181,6 +182,8 @@ export class Comparisons {
       .filter(({ index }, at, all) => at >= all.length - MAX_COMPARISONS || index === this.dispute?.index);
   }
 }
+
+const getStateIndex = ({ index, read }: Comparison): number => read?.index ?? index;
 
 function areEqual(one: Report, other: Report): boolean {
   return one.digest === other.digest && compareMachines([one, other]).length === 0;

@@ -58,6 +58,7 @@ export class StateChecks implements Feature {
     const { effects, visibleIndex: index } = this.#core;
     const { nodes } = proposal;
     this.#record(proposal);
+    if (proposal.read) return;
     effects.addEffects([{ kind: 'state-check-due', index, nodes }]);
     this.#view?.close();
     this.#view = undefined;

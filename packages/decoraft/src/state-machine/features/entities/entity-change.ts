@@ -22,6 +22,7 @@ interface ChangeOptions {
 export class EntityChange implements Participant {
   readonly machine: RegisteredMachine;
   readonly isRebuildable: boolean;
+  readonly hasNewFields: boolean;
   readonly beforeCommit: (() => void) | undefined;
   readonly #options: ChangeOptions;
   readonly #store: EntityStore;
@@ -44,6 +45,7 @@ export class EntityChange implements Participant {
     const session =
       machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
     this.machine = machine;
+    this.hasNewFields = !exists || header.version !== store.version;
     this.beforeCommit = options.beforeCommit;
     this.#options = options;
     this.#store = store;

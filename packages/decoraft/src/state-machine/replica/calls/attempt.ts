@@ -8,6 +8,7 @@ import { createFixedSources } from '../../realm/sources.js';
 import { setRunning } from '../../api/machine.js';
 import type { Digest } from '../../state/digest.js';
 import { createRefusal } from '../../state/intake.js';
+import { hashKey, type ReadTrace } from '../../state/read-trace.js';
 import { interceptClones } from '../../state/structured-clone.js';
 import { ABORTED } from '../../state/undo-log.js';
 import { detachError } from '../common/entry-result.js';
@@ -62,6 +63,7 @@ export class Attempt {
   /** Whether a check has failed that only follows the method and the copying of its values. */
   hasFailedLate = false;
   readonly #options: AttemptOptions;
+  #reads: ReadTrace | undefined;
 
   /** @param machine The instance of the participant, or a copy of it. Both read the same rows. */
   constructor(
@@ -124,6 +126,18 @@ export class Attempt {
     return result;
   }
 
+  /** Traces the reads of all instances. Must directly precede {@link run}. */
+  traceReads(reads: ReadTrace): void {
+    this.#reads = reads;
+    this.#traceFields(this.first);
+  }
+
+  #traceFields({ fields, participant }: Change): void {
+    // Such fields may differ because of their code, and the digest does not show that yet.
+    if (!this.#reads || participant.hasNewFields) return;
+    fields.log?.traceReads(this.#reads, participant.machine.id ^ hashKey(participant.machine.key ?? ''));
+  }
+
   /** Runs the method, and then `check`, whose errors the method must not be able to catch. */
   run(
     entities: MethodRunner & { beginAttempt(attempt: Attempt): void },
@@ -179,6 +193,7 @@ export class Attempt {
     this.changes.push(change);
     outermost.nested.push(change.command);
     change.fields.open();
+    this.#traceFields(change);
     return change;
   }
 

@@ -271,8 +271,12 @@ export class Transaction implements VerifiedTransaction {
     const attempt = this.#createAttempt({ fields, hasLogs: fields.log !== undefined, trace, onJoined });
     this.#attempt = attempt;
     attempt.protect(() => {
+      const { reads, running } = calls.digest;
+      reads.beginCall(this.position, this.machine.id, running.value);
+      attempt.traceReads(reads);
       attempt.run(this.#nested!, this.#checkOutput);
-      attempt.settle(calls.digest.running);
+      reads.endCall();
+      attempt.settle(running);
     });
   }
 

@@ -10,6 +10,7 @@
  */
 import { ByteReader, ByteWriter, DecoraftError, getDetail } from '../../../base/index.js';
 import { Digest } from '../../state/digest.js';
+import { ReadTrace } from '../../state/read-trace.js';
 import type { Section } from '../common/sections.js';
 
 const NO_METHODS: readonly string[] = [];
@@ -21,12 +22,17 @@ export class CallDigest {
   methods = NO_METHODS;
   /** The last entry at which this process has run a call; 0 if there is none. */
   lastCallIndex = 0;
+  /** Explains a digest that differs. */
+  readonly reads = new ReadTrace();
   readonly section: Section = {
     name: 'digest',
     save: () => (this.value === 0 ? undefined : { head: new ByteWriter(4).u32(this.value).finish() }),
     decode: (data) => {
       const value = data ? new ByteReader(data.head).u32() : 0;
-      return () => (this.value = value);
+      return () => {
+        this.value = value;
+        this.reads.clear();
+      };
     },
     convertForRestore: (head) => head,
   };
@@ -50,6 +56,7 @@ export class CallDigest {
   }
 
   discardCall(): void {
+    this.reads.endCall();
     this.running.value = this.#beforeCall;
   }
 

@@ -15,6 +15,8 @@ export interface Participant {
   readonly machine: RegisteredMachine;
   /** Whether {@link rollBack} can restore the fields from their encoded state, even after {@link prepare}. */
   readonly isRebuildable?: boolean;
+  /** Whether a constructor or a migration has produced the fields, and no command has stored them yet. */
+  readonly hasNewFields?: boolean;
   /** Follows each run of a method, also on a copy, while the fields can still be undone. May throw. */
   inspect?(command: RunningCommand): void;
   /** Returns the index entries after the last {@link inspect}. Each entity has this method. */

@@ -41,7 +41,7 @@ export class Draft {
     this.store = store;
     this.machine = machine;
     this.owner = toOwner(machine.key);
-    this.rows = new Overlay(store.watched);
+    this.rows = new Overlay(store.watched, store.noteRead);
     const row = store.rows.find(this.owner);
     this.#storedRow = row;
     this.#storedDirectory = row && (row.findDecoded?.(DIRECTORIES) ?? DIRECTORIES.decode(row));

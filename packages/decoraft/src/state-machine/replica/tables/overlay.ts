@@ -12,6 +12,7 @@ import {
 const ROWS_PER_READ = 64;
 
 type StoredRows = Pick<MachineRows, 'find' | 'scan'>;
+export type RowReader = (row: Pick<MachineRow, 'key'> & Partial<MachineRow>) => void;
 
 /** The stored and the new value of a row. `undefined` stands for no row. */
 export interface RowChange {
@@ -23,6 +24,7 @@ export interface RowChange {
 export class Overlay {
   readonly changes = new Map<RowKey, RowChange>();
   readonly #stored: StoredRows;
+  readonly #onRead: RowReader;
   /** The changes that are not deletions, sorted. Created by the first scan after a change. */
   #written: SortedMap<Uint8Array> | undefined;
   /**
@@ -32,14 +34,18 @@ export class Overlay {
    */
   #trimmedRanges: Map<string, RowRange> | undefined;
 
-  constructor(stored: StoredRows) {
+  /** @param onRead Receives each stored row that is read, and each key that has none. */
+  constructor(stored: StoredRows, onRead: RowReader) {
+    this.#onRead = onRead;
     this.#stored = stored;
   }
 
   find(key: RowKey): MachineRow | undefined {
     const change = this.changes.size > 0 ? this.changes.get(key) : undefined;
-    if (!change) return this.#stored.find(key);
-    return change.after && { key, value: change.after };
+    if (change) return change.after && { key, value: change.after };
+    const row = this.#stored.find(key);
+    this.#onRead(row ?? { key });
+    return row;
   }
 
   /** Like `MachineRows.replace`. */
@@ -61,7 +67,10 @@ export class Overlay {
     for (let left = limit; left > 0;) {
       const wanted = Math.min(left, rowsPerRead);
       const { rows, stoppedAt } = this.#stored.scan(rest, wanted === Infinity ? ROWS_PER_READ : wanted);
-      for (const row of rows) yield row;
+      for (const row of rows) {
+        this.#onRead(row);
+        yield row;
+      }
       if (!stoppedAt) return;
       left -= rows.length;
       rest = getRangeAfter(range, stoppedAt.key);

@@ -9,6 +9,7 @@ import {
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
+import { ACCESS } from '../../state/read-trace.js';
 import type { WatchedRows } from '../execution/live-queries.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
@@ -22,7 +23,7 @@ import {
   readOwner,
   toTablePrefix,
 } from './layout.js';
-import type { RowChange } from './overlay.js';
+import type { RowChange, RowReader } from './overlay.js';
 import { createSummary } from './summary.js';
 import type { Semantics } from '../../semantics/versions.js';
 
@@ -43,6 +44,11 @@ export class TableStore {
     this.rows = rows;
     this.watched = core.live.watchRows(id, rows);
   }
+
+  readonly noteRead: RowReader = (row) => {
+    const { reads } = this.#core.calls.digest;
+    if (reads.isActive) reads.read(this.id, ACCESS.content, row.key, row.value);
+  };
 
   get rules(): Semantics['tables'] {
     return this.#core.semantics.tables;
