@@ -10,7 +10,7 @@ const RANGE = parseSchema(
 );
 const PAGE = parseSchema('{ next?: string; isIncomplete?: true }');
 
-/** @param isCounted Whether the index has the option `countPrefix`. Other indexes keep the signatures of 1.0.0-rc.2. */
+/** @param isCounted Whether the index has the option `countPrefix`. */
 export function createIndexQuery(
   { result }: MemberModel,
   schemas: Schemas,

@@ -96,6 +96,7 @@ export const PROBLEM_CODES = [
   'awaited-result-changed',
   'called-service-changed',
   'event-changed',
+  'release-outdated',
   'release-missing',
   'release-edited',
   'release-conflict',

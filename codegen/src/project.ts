@@ -132,7 +132,7 @@ export interface GenerateOptions {
   /** Whether `migrate()` replaces the released method with its types, for data that still needs it. Default: false. */
   readonly repairsMigration?: boolean;
   /**
-   * Whether to identify code as version 1.0.0-rc.2 did, to rebuild its releases. Until such a machine is
+   * Whether to leave the bundle out of the fingerprints, so that a machine has no drafts. Until such a machine is
    * released, it runs from its source, which only suits the fixtures of Decoraft's own tests. Default: false.
    */
   readonly omitsBundlePart?: boolean;

@@ -1,5 +1,4 @@
-import { bootstrapLog, hashFounders, readFoundingId } from 'decoraft/internal/host';
-import { nodeId } from 'decoraft/internal/raft';
+import {  readFoundingId } from 'decoraft/internal/host';
 import { memoryStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -121,17 +120,5 @@ describe('the founders', () => {
     await starting;
     await cluster.pass(1_000);
     expect(new Set(IDS.map((id) => getClusterId(id))).size).toBe(1);
-  });
-
-  it('keep the ID of a cluster that a node of rc.2 has begun', async () => {
-    cluster = new VirtualCluster();
-    const founders = IDS.map((id) => ({ id, address: cluster.address(id) }));
-    const clusterId = hashFounders(founders);
-    const log = await cluster.survivor('a').storage.open({ nodeId: nodeId('a') });
-    await bootstrapLog(log, founders, { clusterId });
-    await log.close();
-    for (const id of IDS) await cluster.startNode(id);
-    await cluster.leader();
-    expect(IDS.map((id) => getClusterId(id))).toEqual([clusterId, clusterId, clusterId]);
   });
 });

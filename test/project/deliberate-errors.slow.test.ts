@@ -1,4 +1,3 @@
-import { freeze, generate } from '@decoraft/codegen';
 import type { RunStatus, StateMachine } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -56,11 +55,6 @@ beforeAll(async () => {
 }, 120_000);
 
 afterAll(() => cluster.close().finally(() => project.remove()));
-
-it('code that is recovered for a log of 1.0.0-rc.2 has no marks', () => {
-  const { builds } = generate({ cwd: project.root, omitsBundlePart: true });
-  expect(builds.map((build) => freeze(build).text.includes('markDeliberate'))).toEqual([false, false]);
-});
 
 it.for(CASES)('after $code, a run that has charged is $state', async ({ at, state }) => {
   const client = await cluster.connect({}, ['host-a:1']);

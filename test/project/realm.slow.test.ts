@@ -1,6 +1,6 @@
 /** Released code with a library, in a process whose time zone and locale differ from those of a release. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 import { Project } from './project.js';
@@ -69,10 +69,6 @@ export class Trip extends Workflow {
   }
 }`,
   'plain.js': "import { local } from './library.js'; console.log(JSON.stringify(local(new Date(0))));",
-  'old.js': `import { entities } from 'decoraft/server';
-import { testMachine } from 'decoraft/testing';
-import release from './releases/room/old.mts';
-console.log(JSON.stringify(testMachine(entities(release.load())).get('12').show()));`,
   'main.js': `import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 const [Room, Trip] = await Promise.all(process.argv.slice(2).map(async (path) => (await import(path)).default));
@@ -163,14 +159,6 @@ it('modules, constructors and indexes have the time 0, and no secret random valu
 it('the program keeps its own time zone and locale', () => {
   expect(abroad.after).toBe(abroad.before);
   expect(abroad.after).toMatch(/GMT-0330.*,0,5,true/);
-});
-
-it('a release in the format of 1.0.0-rc.2 keeps the time zone and the locale of the process', () => {
-  const text = readFileSync(project.path(findRelease('room')), 'utf8');
-  project.write({
-    'releases/room/old.mts': text.replace(/^ {2}realm: .*/m, ''),
-  });
-  expect(run(['old.js'], FOREIGN)).toBe(run(['plain.js'], FOREIGN));
 });
 
 it('a migration in a node has UTC and the time 0', { tags: 'long' }, async () => {

@@ -1,45 +1,90 @@
-/** `recordings/older-format` was written by the last build without a version of the semantics. */
+/** `recordings/older-format` has a data directory and a backup of 1.0.0-rc.3. */
 import { noopLogger } from 'decoraft/internal/base';
-import { restoreBackup, startNode } from 'decoraft/server';
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
+import { nodeId } from 'decoraft/internal/raft';
+import { durableStorage } from 'decoraft/internal/storage';
+import { ClusterAdmin, type NodeOptions, startNode } from 'decoraft/server';
+import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { pathToFileURL } from 'node:url';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { Workspace } from '../../packages/cli/test/command.js';
-import { freePeers } from '../support/node-process.js';
+import { freePeers, until } from '../support/node-process.js';
 
-const DIRECTORIES = ['data', 'data-without-snapshot'];
+const REFUSAL = /has format version \d+, .*`decoraft dump.* with the old version.*`decoraft import`/;
 
-/** Leaves out the file `lock`, which a node takes before it reads anything. */
-function readFiles(directory: string): Record<string, string> {
-  const paths = readdirSync(directory, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name !== 'lock')
-    .map(({ name, parentPath }) => join(parentPath, name));
-  return Object.fromEntries(paths.map((path) => [path, readFileSync(path, 'base64')]));
-}
-
-async function expectRefusal(folder: string, use: (copy: string) => Promise<unknown>): Promise<void> {
-  const workspace = new Workspace();
-  const copy = workspace.path(folder);
-  cpSync(join(import.meta.dirname, 'recordings/older-format', folder), copy, { recursive: true });
-  const before = readFiles(copy);
-  await expect(use(copy)).rejects.toThrow(
-    /^Unimplemented: .* has format version \d+, but this release .*; \w+/,
-  );
-  expect(readFiles(copy)).toEqual(before);
-  expect(workspace.list()).toEqual([folder]);
-}
+const COMMANDS = [
+  'inspect data',
+  'force-new-cluster data --id a --address host:1',
+  ...['data', 'archive'].flatMap((from) => [
+    `backups ${from}`,
+    `restore ${from} --to new --id a --address host:1`,
+    `replay ${from} --app app.mjs`,
+    `dump --from ${from} --to new --app app.mjs`,
+    `sql select --from ${from} --erasures none --app app.mjs`,
+  ]),
+];
 
 describe('an older format is refused and left as it is', () => {
-  it.each(DIRECTORIES)('by a node that starts on the %s', async (folder) => {
-    const options = { id: 'a', peers: await freePeers(['a']), logger: noopLogger, handleSignals: false };
-    await expectRefusal(folder, async (dataDir) => {
-      await (await startNode({ ...options, dataDir, machines: { counter: new Counter() } })).close();
-    });
+  let workspace: Workspace;
+  let before: object;
+
+  beforeEach(() => {
+    workspace = new Workspace({ 'app.mjs': 'export const machines = {};' }).install();
+    cpSync(join(import.meta.dirname, 'recordings/older-format'), workspace.root, { recursive: true });
+    before = readFiles(workspace);
   });
 
-  it.each([...DIRECTORIES, 'archive'])('by a restore from the %s', async (folder) => {
-    const options = { id: 'a', address: 'host:1', machines: { counter: new Counter() } };
-    await expectRefusal(folder, (from) => restoreBackup({ ...options, from, directory: `${from}-restored` }));
+  afterEach(() => expect(readFiles(workspace)).toEqual(before));
+
+  it('by a node', async () => {
+    await expect(start({ dataDir: workspace.path('data') })).rejects.toThrow(REFUSAL);
+  });
+
+  it('by a storage', async () => {
+    await expect(durableStorage(workspace.path('data')).open({ nodeId: nodeId('a') })).rejects.toThrow(
+      REFUSAL,
+    );
+  });
+
+  it.each(COMMANDS)('by `decoraft %s`', async (command) => {
+    const { code, errors, output } = await workspace.run(...command.split(' '));
+    expect(output + errors).toMatch(REFUSAL);
+    expect(code).not.toBe(0);
+    expect(workspace.has('new')).toBe(false);
+  });
+
+  it('by the continuous backup of each group, and by an erasure', { tags: 'slow' }, async () => {
+    const logged: string[] = [];
+    await using node = await start({
+      dataDir: ':memory:',
+      groups: { added: () => ({ machines: { counter: new Counter() } }) },
+      backup: { to: pathToFileURL(workspace.path('archive')).href },
+      logger: { log: (_level, _message, fields) => void logged.push(JSON.stringify(fields ?? {})) },
+    });
+    await until('the new group is refused', () =>
+      logged.some((line) => REFUSAL.test(line) && line.includes('"added"')),
+    );
+    const admin = new ClusterAdmin({ addresses: [node.address] });
+    onTestFinished(() => admin.close());
+    await expect(admin.erase({ principal: 'ada' })).rejects.toThrow(REFUSAL);
   });
 });
+
+async function start(options: Partial<NodeOptions>) {
+  const peers = await freePeers(['a']);
+  const machines = { counter: new Counter() };
+  return startNode({ id: 'a', peers, machines, logger: noopLogger, handleSignals: false, ...options });
+}
+
+/** The time of a folder also reveals a file that was created and removed again. */
+function readFiles(workspace: Workspace): object {
+  return ['data', 'archive'].flatMap((folder) => {
+    const names = readdirSync(workspace.path(folder), { recursive: true, encoding: 'utf8' });
+    return ['.', ...names].map((name) => {
+      const path = workspace.path(join(folder, name));
+      const status = statSync(path);
+      return { path, changedMs: status.mtimeMs, content: status.isFile() && readFileSync(path, 'base64') };
+    });
+  });
+}

@@ -41,7 +41,7 @@ const RECORDING = getRecording();
 
 if (existsSync(RECORDING)) {
   console.error(
-    `${RECORDING} exists and is never overwritten; add a version of the semantics to record again`,
+    `${RECORDING} exists and is never overwritten; add a version of the semantics, or delete it if this version is unpublished`,
   );
   process.exit(1);
 }

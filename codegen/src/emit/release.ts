@@ -1,4 +1,4 @@
-import { BUNDLE_PART, isWorkflow } from 'decoraft/internal/protocol';
+import { isWorkflow } from 'decoraft/internal/protocol';
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
@@ -38,12 +38,7 @@ export function emitRelease(build: Build, bundle: Bundle): string {
     );
   const locateLayer = (layer: string): string =>
     locate(isAbsolute(runtime) ? `../${layer}/index.js` : runtime);
-  // Code without that part is recovered for a log of 1.0.0-rc.2, whose entries must keep their outcomes.
-  const isRecovered = !(BUNDLE_PART in code.fingerprint);
-  const script = toScript(bundle, {
-    tracksGenerators: isWorkflow(build) && !isRecovered,
-    marksErrors: !isRecovered,
-  });
+  const script = toScript(bundle, { tracksGenerators: isWorkflow(build) });
   // Other modules are optional ones that the bundler has not found.
   const required = bundle.required.filter((name) => isBuiltin(name) || isDecoraft(name, false));
   const statements = [

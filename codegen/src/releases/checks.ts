@@ -15,6 +15,7 @@ import {
 } from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
 import { type Build, listSteps } from './plan.js';
+import { isOutdated, type ReleaseFile } from './release-file.js';
 
 /**
  * Reports all that a build would lose of its releases and of its draft.
@@ -27,6 +28,8 @@ export function checkBuild(
   senders: readonly LockedMachine[],
   types: string,
 ): readonly Finding[] {
+  const outdated = build.releases.findLast(isOutdated);
+  if (outdated) return [describeOutdated(build, outdated)];
   const [blocking] = checkMigrations(build, types);
   if (blocking) return [blocking];
   const findings = new Map<string, Finding>();
@@ -42,6 +45,18 @@ export function checkBuild(
     for (const loss of findLosses(release, build, senders))
       findings.set(loss.name, describeLoss(loss, build, `release ${release.number}`, types));
   return [...findings.values()];
+}
+
+function describeOutdated({ code, model, name }: Build, { number }: ReleaseFile): Finding {
+  return {
+    code: 'release-outdated',
+    position: model.position,
+    subject: name,
+    message: `release ${number} needs an older version of Decoraft`,
+    remedy:
+      'Save the data with `decoraft dump` of that version. Then remove the migrations from the class, run ' +
+      `\`npx decoraft release --discard ${code.releases}\`, and import the dump into a new cluster.`,
+  };
 }
 
 /** Returns all that `older` may have left behind, and that a build would lose. */

@@ -106,10 +106,7 @@ export function planBuild(
   const queries = digest(now.model.code.queries, signatures.toSorted());
   const hasLastId = (part: string | undefined): boolean =>
     last !== undefined && identify(now, last.code.migrations ?? [], part).id === last.code.id;
-  // Decoraft's own machines run from their package, so they keep their release of 1.0.0-rc.2 until they change.
-  const keepsOldId = isBuiltIn(now.model) && last?.code.queries === queries && hasLastId(undefined);
-  const bundle =
-    omitsBundlePart || keepsOldId ? undefined : digest(queries, describeOperations(now), describeState(now));
+  const bundle = omitsBundlePart ? undefined : digest(queries, describeOperations(now), describeState(now));
   const migrations = planMigrations(now, releases, { isReleased: hasLastId(bundle), repairsMigration });
   const { fingerprint, id, version } = identify(now, migrations, bundle);
   const enums = listStoredEnums(now.model);

@@ -48,6 +48,13 @@ function readKeptCode(path: string): KeptCode {
   }
 }
 
+/** Whether a release needs something that Decoraft no longer has: `@derived`, `snapshot()` or the globals of the process. */
+export function isOutdated({ fields, text }: KeptCode): boolean {
+  const importsDerived = /^import \{[^}]*\bderived\b[^}]*\} from ['"]decoraft['"]/m.test(text);
+  const hasRealm = /\brealm:\s*\{\s*version:/.test(text);
+  return importsDerived || !hasRealm || fields.some(({ name }) => name === 'snapshot()');
+}
+
 /** Returns `undefined` for a file that is not a release. */
 export function parseReleasePath(path: string): (ReleaseName & Pick<ReleaseFile, 'isPruned'>) | undefined {
   const [, number, id, pruned] = FILE_NAME.exec(basename(path)) ?? [];

@@ -34,8 +34,6 @@ export interface Line {
 interface ScriptOptions {
   /** True for a workflow: see `generators.ts`. */
   readonly tracksGenerators?: boolean;
-  /** Whether to mark the errors that the user's own code creates: see `guards.ts`. */
-  readonly marksErrors?: boolean;
 }
 
 type SourceFinder = Pick<Bundle, 'findSource'>;
@@ -114,7 +112,7 @@ function parseModule(text: string): Module {
 function convertModules(
   modules: readonly Module[],
   bundle: Bundle,
-  { marksErrors = true, tracksGenerators = false }: ScriptOptions,
+  { tracksGenerators = false }: ScriptOptions,
 ): readonly GuardedCode[] {
   let lineCount = 0;
   const placed = modules.map((module) => {
@@ -138,14 +136,13 @@ function convertModules(
       .map((_, line) => finder.findSource(line, Infinity));
     const paths = new Set(places.map((place) => place?.path));
     const key = JSON.stringify([
-      marksErrors,
       tracksGenerators,
       leaves.map(({ pos }) => pos),
       [...paths],
       places.map((place) => place?.line),
     ]);
     if (module.converted?.key !== key) {
-      const guards = planGuards(guarded, new Set(leaves), (node) => marksErrors && isOwnCode(node, finder));
+      const guards = planGuards(guarded, new Set(leaves), (node) => isOwnCode(node, finder));
       module.converted = { key, code: insertGuards(file, finder, guards, tracksGenerators) };
     }
     return module.converted.code;

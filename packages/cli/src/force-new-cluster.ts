@@ -1,6 +1,6 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { findMisfit, openSource } from 'decoraft/internal/replay';
-import { assertNoStaticGroups, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
+import { assertKnownFormat, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import {
   type ForcedClusterPlan,
   forceNewCluster,
@@ -59,7 +59,7 @@ async function run(
   const path = resolve(terminal.cwd, directory);
   if (!existsSync(join(path, METADATA_FILE)))
     throw new Error(`${directory} is not the data directory of a node`);
-  await assertNoStaticGroups(path);
+  await assertKnownFormat(path);
   const plans = await planGroups(path, id);
   const misfit = await findMisfit(await openSource(path));
   if (misfit) {

@@ -2,7 +2,6 @@ import { ReplicatedMap } from '@decoraft/collections';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, startNode } from 'decoraft/internal/server';
-import { cpSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Workspace } from './command.js';
 import { freePeers, until } from '../../../test/support/node-process.js';
@@ -84,15 +83,6 @@ describe('decoraft force-new-cluster', () => {
       await client.close();
     },
   );
-
-  test('refuses a static group', async () => {
-    const workspace = new Workspace();
-    const address = await findFreeAddress();
-    await (await startNodeWithTexts(workspace, 'a', { a: address })).close();
-    cpSync(workspace.path('a/metadata'), workspace.path('a/groups/orders/metadata'));
-    const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
-    expect((await workspace.run(...args)).errors).toContain('holds a static group');
-  });
 
   test('is refused while the node runs or if --id is another node', async () => {
     const workspace = new Workspace();

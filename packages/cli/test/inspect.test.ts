@@ -106,7 +106,7 @@ describe('decoraft inspect', () => {
     const { code, text } = await inspect(copyNodeDirectory(), '--json', '--verify');
     expect(JSON.parse(text)).toMatchObject({
       kind: 'inspected',
-      owner: { nodeId: 'a', format: 4 },
+      owner: { nodeId: 'a', format: 5 },
       lock: { kind: 'free' },
       cluster: { members: [{ id: 'a', role: 'voter' }] },
       log: { hardState: { term: 2, vote: 'a' }, snapshot: { configuration: { voters: ['a'] } } },
@@ -255,10 +255,10 @@ describe('decoraft inspect', () => {
   test('exits with 2 if a newer release wrote the directory', async () => {
     const workspace = copyNodeDirectory();
     const [line = ''] = workspace.read('a/metadata').split('\n');
-    const newer = line.replace('"format":4', '"format":99');
+    const newer = line.replace('"format":5', '"format":99');
     workspace.write('a/metadata', `${newer}\n${crc32(newer).toString(16).padStart(8, '0')}\n`);
     const { code, text } = await inspect(workspace);
-    expect(text).toContain('format version 99, but this release supports only version 4');
+    expect(text).toContain('format version 99, but this release supports only version 5');
     expect(code).toBe(2);
   });
 

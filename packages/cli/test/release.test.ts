@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { reseal } from '../../../codegen/dist/releases/sealed-file.js';
 import { Workspace } from './command.js';
 
 const SOURCE = 'till.machine.ts';
@@ -356,3 +357,22 @@ test('names the run of a workflow that was edited', { tags: 'long' }, async () =
   project.write('nap.machine.ts', source.replace('(1)', '(2)'));
   expect((await project.run('release')).output).toContain('release 2 changes workflow run');
 });
+
+test.for([
+  ['@derived', 'import { cmd,', 'import { cmd, derived,'],
+  ['snapshot()', '"sales":', '"snapshot()":'],
+  ['the globals of the process', '  realm: { version: 1 },', ''],
+] as const)(
+  'a release with %s is refused, and the printed command replaces it',
+  { tags: 'slow' },
+  async ([, now, old]) => {
+    const repository = new Repository();
+    const id = await repository.commit('release');
+    const path = `releases/till/0001-${id}.release.ts`;
+    repository.write(path, reseal(repository.read(path).replace(now, old)));
+    const { errors } = await repository.run('release');
+    expect(errors).toContain('release-outdated');
+    const [command] = /npx decoraft release --discard [^`]+/.exec(errors)!;
+    expect(await repository.runPrinted(command)).toMatchObject({ code: 0, errors: '' });
+  },
+);

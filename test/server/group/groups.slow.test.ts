@@ -1,10 +1,10 @@
-import { mkdtemp, readdir, rename, rm, stat } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, connect } from 'decoraft/client';
 import { inspectNode } from 'decoraft/internal/server';
 import type { RaftService } from 'decoraft/parts';
-import { type DecoraftNode, type NodeOptions, restoreBackup, startNode, takeBackup } from 'decoraft/server';
+import { type DecoraftNode, type NodeOptions, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
@@ -173,25 +173,6 @@ describe('several Raft groups on one port', () => {
     await startAlone(groups);
     expect(await stock.current()).toBe(1);
   });
-});
-
-it('a data directory with a static group is refused, and left as it is', async () => {
-  const node = await startAlone({ orders });
-  await until('orders runs', () => node.groups.get('orders')?.isServing === true);
-  await node.close();
-  const from = join(directory, 'a');
-  await rename(join(from, 'placed'), join(from, 'groups'));
-  const listFiles = async () => {
-    const names = await readdir(directory, { recursive: true });
-    return Promise.all(names.map(async (name) => [name, (await stat(join(directory, name))).mtimeMs]));
-  };
-  const before = await listFiles();
-  const refusal = `Unimplemented: ${join(from, 'groups', 'orders')} holds a static group`;
-  await expect(startAlone({ orders })).rejects.toThrow(refusal);
-  await expect(startNode({ id: 'a', peers, dataDir: from, machines: {} })).rejects.toThrow(refusal);
-  const target = { directory: join(directory, 'new'), id: 'a', address: node.address };
-  await expect(restoreBackup({ from, ...target })).rejects.toThrow(refusal);
-  expect(await listFiles()).toEqual(before);
 });
 
 describe('an invalid group is rejected by name', () => {

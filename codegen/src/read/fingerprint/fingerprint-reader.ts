@@ -154,10 +154,8 @@ function listParts(
   );
   const rollback = members.find('$withoutRollback').filter(({ parent }) => parent === members.classes[0]);
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
-  const hooks = [...BUILT_IN_HOOKS, 'sessionEnded', ''].map((name) => members.find(name));
-  const cleanup = members.find('beforeErasure');
-  // Only if present, so that other classes keep the fingerprints that rc.2 has given them.
-  if (cleanup.length > 0) hooks.push(cleanup);
+  const cleanups = [...members.find('sessionEnded'), ...members.find('beforeErasure')];
+  const hooks = [...BUILT_IN_HOOKS.map((name) => members.find(name)), cleanups, members.find('')];
   const access = listAccessCode(members, graph);
   const waking = [members.find(''), initializers, decorators];
   const setup = [...members.find(''), ...decorators, ...graph.listMixins()];

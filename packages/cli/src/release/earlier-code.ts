@@ -10,7 +10,6 @@ import {
   readDraft,
   readLock,
 } from '@decoraft/codegen';
-import { BUNDLE_PART } from 'decoraft/internal/protocol';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -90,7 +89,6 @@ export class EarlierCode {
       ...this.#options,
       cwd: join(root, relative(this.#root, this.#options.cwd)),
       lockPath,
-      omitsBundlePart: locked.length > 0 && !locked.some(({ code }) => BUNDLE_PART in code.fingerprint),
     });
     const other = builds.find(
       (build) => locked.length > 0 && !locked.some(({ code }) => code.id === build.code.id),

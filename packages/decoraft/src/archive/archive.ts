@@ -1,4 +1,5 @@
 import { DecoraftError, type Random, systemClock } from '../base/index.js';
+import { DEFAULT_GROUP } from '../protocol/index.js';
 import {
   isVolumeFile,
   isObjectStore,
@@ -62,6 +63,7 @@ export class Archive {
   readonly url: string;
   readonly #store: ObjectStore;
   readonly #envelope: Envelope;
+  readonly #checkedGroups = new Set<string>();
 
   constructor(store: ObjectStore, envelope: Envelope) {
     this.url = store.url;
@@ -85,6 +87,20 @@ export class Archive {
     return names
       .filter((name) => HISTORY_FOLDER.test(name))
       .map((name) => this.#openHistory(group, name.slice(0, -1), signal));
+  }
+
+  /**
+   * Refuses a location at which this group or `main` has a backup in another format. With objects of both formats,
+   * neither version of Decoraft could use the location.
+   *
+   * @throws DecoraftError `Unimplemented`; errors of the store.
+   */
+  async assertKnownFormat(group: string, signal?: AbortSignal): Promise<void> {
+    for (const name of [DEFAULT_GROUP, group]) {
+      if (this.#checkedGroups.has(name)) continue;
+      for (const history of await this.listHistories(name, signal)) await history.assertKnownFormat();
+      this.#checkedGroups.add(name);
+    }
   }
 
   /** Names a new history. It exists once it has an object. */

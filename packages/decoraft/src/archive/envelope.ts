@@ -7,10 +7,10 @@ import {
   DecoraftError,
   NO_BYTES,
 } from '../base/index.js';
-import { crc32 } from '../storage/index.js';
+import { crc32, unknownFormat } from '../storage/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
-const FORMAT_VERSION = 2;
+const FORMAT_VERSION = 3;
 const KEY_ID_BYTES = 8;
 const SALT_BYTES = 32;
 const HEADER_BYTES = MAGIC.length + 4 + KEY_ID_BYTES + SALT_BYTES + 4;
@@ -77,7 +77,7 @@ export class Envelope {
    *
    * @param url Names the object in errors.
    * @throws DecoraftError `Corrupted`; `Unauthenticated` without the right key; `Unimplemented` for the
-   *   format of a newer release.
+   *   format of another release.
    */
   async *unwrap(name: string, url: string, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     const source = chunks[Symbol.asyncIterator]();
@@ -121,10 +121,7 @@ export class Envelope {
     const salt = reader.raw(SALT_BYTES);
     if (!areEqualBytes(magic, MAGIC) || reader.u32() !== crc32(header.subarray(0, -4)))
       throw createDamageError(url, 'the checksum of its header does not match');
-    if (version !== FORMAT_VERSION) {
-      const message = `${url} has format version ${version}, but this release reads only ${FORMAT_VERSION}`;
-      throw new DecoraftError('Unimplemented', `${message}; use the release that wrote it`);
-    }
+    if (version !== FORMAT_VERSION) throw unknownFormat(url, version, FORMAT_VERSION);
     const key = this.#keys.find(({ id }) => areEqualBytes(id, keyId));
     if (key) return createCipherSeal(key.secret, salt, name);
     const isPlain = areEqualBytes(keyId, NO_KEY_ID);

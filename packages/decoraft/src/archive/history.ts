@@ -184,18 +184,25 @@ export class History {
 
   /** Whether an object needs another key than the first. Reads its beginning, and rejects if that fails. */
   async needsOldKey(object: SnapshotObject | SegmentObject): Promise<boolean> {
-    const open = async (envelope: Envelope): Promise<void> => {
-      const frames = this.#read(getKey(object), envelope);
-      await frames.next();
-      await frames.return(undefined);
-    };
     try {
-      await open(this.#options.envelope.withFirstKeyOnly());
+      await this.#readBeginning(object, this.#options.envelope.withFirstKeyOnly());
       return false;
     } catch (thrown) {
       if (!hasCode(thrown, 'Unauthenticated')) throw thrown;
-      await open(this.#options.envelope);
+      await this.#readBeginning(object, this.#options.envelope);
       return true;
+    }
+  }
+
+  /** Rejects with `Unimplemented` if the newest snapshot has another format. Needs no key. */
+  async assertKnownFormat(): Promise<void> {
+    const object = (await this.listSnapshots()).at(-1) ?? (await this.listSegments()).at(-1);
+    if (!object) return;
+    try {
+      await this.#readBeginning(object, this.#options.envelope);
+    } catch (thrown) {
+      // The history of another cluster may be unreadable for good, which must not stop a backup or a restore.
+      if (!hasCode(thrown, 'Corrupted', 'NotFound', 'PermissionDenied', 'Unauthenticated')) throw thrown;
     }
   }
 
@@ -232,6 +239,12 @@ export class History {
       yield* data;
     }
     return store.put(this.#folder + key, envelope.wrap(this.#folder + key, getChunks()), { signal });
+  }
+
+  async #readBeginning(object: SnapshotObject | SegmentObject, envelope: Envelope): Promise<void> {
+    const frames = this.#read(getKey(object), envelope);
+    await frames.next();
+    await frames.return(undefined);
   }
 
   #read(key: string, envelope = this.#options.envelope): AsyncGenerator<Uint8Array> {

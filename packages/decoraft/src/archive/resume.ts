@@ -55,8 +55,8 @@ export function listSegmentsSince(
 /**
  * Finds the history that earlier leaders of this group have written.
  *
- * The cluster's ID does not suffice: it stays the same if all disks are reset to older copies, and rc.2 derived
- * it from the peers alone. Such a cluster must neither overwrite nor expire the backup that could save it.
+ * The cluster's ID does not suffice: it stays the same if all disks are reset to older copies. Such a cluster
+ * must neither overwrite nor expire the backup that could save it.
  */
 export async function findOwnHistory(
   histories: readonly History[],

@@ -300,6 +300,7 @@ export class Uploader {
       if (other.id !== own?.history.id && !(await other.isEmpty())) others.push(other.url);
     this.otherHistories = others;
     if (own) return own;
+    await archive.assertKnownFormat(source.group, signal);
     const { clusterId, disks } = source.read();
     const create = (draw: Random): History => archive.createHistory(source.group, clusterId, draw, signal);
     // The first upload of the previous leader may still be in flight. It has chosen the same name.

@@ -114,8 +114,7 @@ export const isReserved = (name: string): boolean => name.startsWith('decoraft:'
 
 /**
  * The key of the metadata that names the principal of a call, as JSON: from a node that forwards the call, or
- * from a backend that acts as its user. Both use one key, because a node of rc.2 refuses this one from a backend.
- * It would ignore a new key, and run the call with the backend's rights.
+ * from a backend that acts as its user.
  */
 export const PRINCIPAL_METADATA = 'decoraft-principal';
 

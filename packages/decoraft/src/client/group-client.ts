@@ -227,7 +227,7 @@ export class GroupClient {
   }
 
   async #findChildren(targets: readonly CallTarget[], options: CallOptions): Promise<void> {
-    const { partitioned = [] } = await this.#describe('linearizable', options);
+    const { partitioned } = await this.#describe('linearizable', options);
     for (const { machine } of targets) this.#addMachine(machine, partitioned.includes(machineId(machine)));
   }
 

@@ -35,13 +35,10 @@ export async function waitForMessages(root: QueueSource, clock: Clock, options: 
   const describe = async (part: QueueSource) => {
     const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
     if (leftMs <= 0) refuse(lateness);
-    const { children, queues } = await part
-      .describe({ ...options, timeoutMs: leftMs })
-      .catch((thrown: unknown) => {
-        if (hasCode(thrown, 'DeadlineExceeded')) refuse(lateness);
-        throw thrown;
-      });
-    return { children, queues: queues ?? refuse('a node still runs 1.0.0-rc.2; finish its upgrade') };
+    return part.describe({ ...options, timeoutMs: leftMs }).catch((thrown: unknown) => {
+      if (hasCode(thrown, 'DeadlineExceeded')) refuse(lateness);
+      throw thrown;
+    });
   };
   const drain = async (part: QueueSource, first: readonly QueueProgress[]): Promise<void> => {
     let queues = first;

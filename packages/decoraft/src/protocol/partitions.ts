@@ -1,7 +1,7 @@
 /**
  * A *partition* is a set of entities that no split separates, such as the data of one tenant. In a class with
  * `static readonly partitioned = true`, the partition of a key is its text before the first slash. In any other class,
- * it is the whole key, as in 1.0.0-rc.2. So the team `acme` and its task `acme/7` share a partition.
+ * it is the whole key. So the team `acme` and its task `acme/7` share a partition.
  *
  * No stored format contains a partition. A class with data can therefore declare them, until its group is split.
  */

@@ -58,8 +58,7 @@ export function assertNotChildGroup(group: string): void {
  */
 export function createMovedError({ from, group, to }: ChildGroup, isPartitioned: boolean): DecoraftError {
   const message = `the entity has moved to the group ${group}; call it with a generated client, which follows`;
-  // Sessions store this error, so it must keep the bytes of 1.0.0-rc.2 for other classes.
-  const data = { child: { group, from, to }, ...(isPartitioned && { isPartitioned }) };
+  const data = { child: { group, from, to }, isPartitioned };
   return new DecoraftError('Moved', message, { data });
 }
 
@@ -80,10 +79,10 @@ export interface SplitInfo {
   readonly children: readonly ChildGroup[];
   /** Rises whenever the limits, machines or named subscriptions of the root change, and reach this group. */
   readonly settingsIndex: number;
-  /** The hashes of all names of the partitioned machines. 1.0.0-rc.2 has none. */
-  readonly partitioned?: readonly number[];
-  /** The messages that are ready to run here, and those that go to neighbours. Missing in 1.0.0-rc.2. */
-  readonly queues?: readonly QueueProgress[];
+  /** The hashes of all names of the partitioned machines. */
+  readonly partitioned: readonly number[];
+  /** The messages that are ready to run here, and those that go to neighbours. */
+  readonly queues: readonly QueueProgress[];
 }
 
 /** The items of a queue have rising numbers. */

@@ -121,7 +121,7 @@ export interface RestoredGroup {
  *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment or
  *   a group, or has no states of the parts of a split group that fit together;
  *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
- *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup of a newer release;
+ *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup in another format;
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {

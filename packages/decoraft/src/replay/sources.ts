@@ -15,7 +15,7 @@ import { decodeMembershipSnapshot, DEFAULT_GROUP, getRootGroup } from '../protoc
 import { type Entry, type LogReader, toIndex } from '../raft/index.js';
 import { readSnapshotHead } from '../state-machine/index.js';
 import {
-  assertNoStaticGroups,
+  assertKnownFormat,
   getGroupDirectory,
   getPathKind,
   listStoredGroups,
@@ -76,7 +76,7 @@ export async function openSource(
   const isPath = typeof from === 'string' && !isUrl(from);
   if (isPath) {
     await assertDirectory(name);
-    await assertNoStaticGroups(name);
+    await assertKnownFormat(name);
   }
   const stored = isPath ? await listStoredGroups(name) : [];
   if (stored.length > 0) {
@@ -88,6 +88,7 @@ export async function openSource(
     return { kind: 'directory', name, groups: stored, readHistories };
   }
   const archive = openArchive(isPath ? pathToFileURL(name).href : from, { key });
+  await archive.assertKnownFormat(DEFAULT_GROUP, signal);
   const groups = (await archive.listGroups(signal)).toSorted(
     (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
   );
@@ -171,7 +172,7 @@ async function assertDirectory(path: string): Promise<void> {
   const kind = await getPathKind(path);
   if (kind === 'directory') return;
   const problem = kind
-    ? 'is a file, but a backup is a folder; pass the whole folder. Only the build that wrote a backup as one file can restore it'
+    ? 'is a file, but a backup is a folder; pass the whole folder'
     : 'does not exist; pass the folder of a backup, or a data directory';
   throw new DecoraftError('InvalidArgument', `${path} ${problem}`);
 }

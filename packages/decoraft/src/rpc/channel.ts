@@ -145,7 +145,7 @@ export interface Channel {
    */
   readonly serverTimeMs?: number | undefined;
   /**
-   * The ID that the token has proved; `undefined` if the server has no authentication, or runs rc.2.
+   * The ID that the token has proved; `undefined` if the server has no authentication.
    *
    * @internal
    */

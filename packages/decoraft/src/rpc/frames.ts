@@ -329,7 +329,10 @@ function readEnd(reader: ByteReader, end: number): void {
 const MAGIC = 0x43_50_52_44;
 
 /** Incremented with every incompatible change of the frames, or of the messages that they carry. */
-const PROTOCOL_VERSION = 2;
+const PROTOCOL_VERSION = 3;
+
+/** Short, because the reason for closing a WebSocket has at most 123 bytes. */
+export const UPGRADE_ADVICE = 'upgrade the older side (nodes: `dump` with the old version, then `import`)';
 
 /**
  * Feature bits: the optional fields of a hello. Unknown bits are ignored, so a side can announce a new feature
@@ -339,8 +342,6 @@ const HAS_TOKEN = 1;
 const HAS_EXPIRY = 2;
 const HAS_TIME = 4;
 const HAS_PRINCIPAL = 8;
-/** Has no field. Clients of rc.2 do not set this bit, and refuse a hello with {@link HAS_PRINCIPAL}. */
-const READS_PRINCIPAL = 16;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -350,8 +351,6 @@ interface HelloAuthentication {
   readonly expiresInMs?: number | undefined;
   /** Sent by servers: their wall clock, in milliseconds since 1970. */
   readonly timeMs?: number | undefined;
-  /** Sent by clients that accept {@link principalId}. */
-  readonly readsPrincipal?: boolean | undefined;
   /** Sent by servers: the ID that the credentials of the client have proved. */
   readonly principalId?: string | undefined;
 }
@@ -366,7 +365,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, principalId, readsPrincipal, timeMs, token }: HelloAuthentication = {},
+  { expiresInMs, principalId, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -382,8 +381,7 @@ export function writeHello(
     (token ? HAS_TOKEN : 0) |
     (expiresInMs ? HAS_EXPIRY : 0) |
     (timeMs ? HAS_TIME : 0) |
-    (principalId ? HAS_PRINCIPAL : 0) |
-    (readsPrincipal ? READS_PRINCIPAL : 0);
+    (principalId ? HAS_PRINCIPAL : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -403,7 +401,7 @@ export function decodeHello(frame: HelloFrame): Hello {
   const version = reader.u16();
   if (version !== PROTOCOL_VERSION) {
     throw new MalformedBytes(
-      `unsupported protocol version ${version}, expected ${PROTOCOL_VERSION}; upgrade the older side`,
+      `unsupported protocol version ${version}, expected ${PROTOCOL_VERSION}; ${UPGRADE_ADVICE}`,
     );
   }
   const hello = {
@@ -414,7 +412,6 @@ export function decodeHello(frame: HelloFrame): Hello {
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
     ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
     ...(frame.features & HAS_PRINCIPAL ? { principalId: reader.text() } : {}),
-    ...(frame.features & READS_PRINCIPAL ? { readsPrincipal: true } : {}),
   };
   reader.end();
   return hello;

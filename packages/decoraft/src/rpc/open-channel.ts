@@ -11,7 +11,7 @@ import type { Channel, ChannelOptions } from './channel.js';
 import { ClientChannel, createCancelledError } from './client-channel.js';
 import type { Connection, ConnectionEvents } from './connection.js';
 import { resolveToken } from './credentials.js';
-import { CloseCode, decodeError, readFrame, readHello, writeHello } from './frames.js';
+import { CloseCode, decodeError, readFrame, readHello, UPGRADE_ADVICE, writeHello } from './frames.js';
 import { resolveLimits } from './limits.js';
 import { webSocketDialer } from './websocket-dialer.js';
 
@@ -61,9 +61,10 @@ export async function openChannel(address: string, options: ChannelOptions = {})
     message: (message) => (channel ? channel.receive(message) : handleHello(message)),
     drained: () => channel?.drained(),
     closed(code, reason) {
-      if (channel) channel.disconnected(code, reason);
-      else
-        cancel(new DecoraftError('Unavailable', `${address} closed the connection with ${code}: ${reason}`));
+      if (channel) return channel.disconnected(code, reason);
+      // The advice of an older server does not say how its data reaches this version.
+      const advised = reason.replace(/upgrade the older side$/, UPGRADE_ADVICE);
+      cancel(new DecoraftError('Unavailable', `${address} closed the connection with ${code}: ${advised}`));
     },
   };
 
@@ -79,7 +80,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
       const credentials =
         (secret ?? tls ?? token ?? pin) === undefined ? undefined : { secret, tls, token, pin };
       const hello = new ByteWriter();
-      writeHello({ reserve: () => hello }, limits, { token, readsPrincipal: token !== undefined });
+      writeHello({ reserve: () => hello }, limits, { token });
       const firstMessage = hello.finish();
       connection = await transport.dial(target, events, {
         credentials,

@@ -25,6 +25,7 @@ import {
   segmentPath,
 } from './log/segment.js';
 import { SegmentWriter } from './log/segment-writer.js';
+import { assertKnownFormat } from './inspection/read-log.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { isUnfinished, nodeDisk } from './node-disk.js';
 import { checkDescriptorLimit, probeFileSystem, requireSupport } from './probe.js';
@@ -144,6 +145,8 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
   const disk = createRetryingDisk(given.disk, retryOptions);
   const location = { ...given, disk };
   await requireSupport(directory, 'create and flush a directory', disk.createDirectory(directory));
+  // Taking the lock writes a file, but a directory of another format must stay as it is.
+  if (isNative) await assertKnownFormat(directory);
   const lock = await requireSupport(directory, 'lock a file', disk.lock(directory, isNested));
   try {
     if (isNative && !isNested) await probeFileSystem(disk, directory);

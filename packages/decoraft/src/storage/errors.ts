@@ -4,7 +4,7 @@
  *   path.
  * - `PermissionDenied`: give this user access to the path in the message.
  * - `Unavailable`: another process uses the directory, or the log was closed.
- * - `Unimplemented`: the directory has another format version; run the release that wrote it.
+ * - `Unimplemented`: the directory has another format version; run the release that wrote it, or import its dump.
  * - `ClusterMismatch`: the directory belongs to another cluster.
  * - `DiskFailed`: a write or flush failed, and unacknowledged data may or may not be on disk. Restart the
  *   process; it recovers by opening the directory again.

@@ -35,7 +35,7 @@ export type {
   InspectOptions,
   SegmentState,
 } from './inspection/inspect-directory.js';
-export { assertNoStaticGroups, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export { assertKnownFormat, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export type { LockState } from './directory-lock.js';
 export { crc32 } from './checksum.js';
 export { getEngineInstallCommand } from './rows/engine.js';
@@ -45,7 +45,7 @@ export { isObjectStore, type ObjectStore, type PutOptions } from './objects/obje
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { TimedStore } from './objects/timed-store.js';
 export { memoryStorage } from './memory-storage.js';
-export { METADATA_FILE } from './metadata.js';
+export { METADATA_FILE, unknownFormat } from './metadata.js';
 export { assertDirectoryIsUnused, getPathKind, isVolumeFile, makeDirectory, nodeDisk } from './node-disk.js';
 export {
   durableReplicaStore,

@@ -105,18 +105,20 @@ function decode(text: string, path: string): Metadata {
     ...(typeof generation === 'number' && { generation }),
   };
   const purge = getField(value, 'lastPurge');
-  const index = Number(getField(purge, 'index') ?? 0);
-  const timeMs = Number(getField(purge, 'timeMs') ?? 0);
+  const index = Number(getField(purge, 'index'));
+  const timeMs = Number(getField(purge, 'timeMs'));
   return { owner, salt, lastPurge: { index, timeMs } };
 }
 
 /** Rejects data in another format: misinterpreting it could lose data. */
 export function unknownFormat(path: string, format: unknown, supported: number): DecoraftError {
-  return new DecoraftError(
-    'Unimplemented',
-    `${path} has format version ${String(format)}, but this release supports only version ${supported}; ` +
-      `open the directory with the release that wrote it`,
-  );
+  const problem = `${path} has format version ${String(format)}, but this release supports only version ${supported}`;
+  const advice =
+    Number(format) < supported
+      ? 'To move the data, run `decoraft dump --reveal-secrets` with the old version of Decoraft, which wrote it. Then run ' +
+        '`decoraft import` with this version, on a cluster with new data directories and a new location for its backup'
+      : 'Use the newer version of Decoraft that wrote it';
+  return new DecoraftError('Unimplemented', `${problem}; nothing was changed. ${advice}`);
 }
 
 function getField(value: unknown, name: string): unknown {

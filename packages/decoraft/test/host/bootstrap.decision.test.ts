@@ -95,13 +95,6 @@ describe('on the wire', () => {
     },
   );
 
-  it('a query for a cluster that rc.2 has founded has the bytes of rc.2', () => {
-    const query = { id: 'a', disk: 3, cluster: 5, founders: 5 };
-    const bytes = Uint8Array.of(1, 0, 0, 0, 97, 3, 0, 0, 0, 5, 0, 0, 0);
-    expect(encodeBootstrapQuery(query)).toEqual(bytes);
-    expect(decodeBootstrapQuery(bytes)).toEqual(query);
-  });
-
   it('a query is decoded as it was encoded, and malformed answers are rejected', () => {
     const question = { id: 'a', disk: 3, cluster: 0xffff_ffff, founders: 5 };
     expect(decodeBootstrapQuery(encodeBootstrapQuery(question))).toEqual(question);

@@ -118,7 +118,10 @@ describe('a connection that violates the protocol is closed with a code and a re
         '1002 the first frame must be hello, got call',
       ],
       [wrongMagic, '1002 the first frame belongs to another protocol'],
-      [otherVersion, '1002 unsupported protocol version 1, expected 2; upgrade the older side'],
+      [
+        otherVersion,
+        '1002 unsupported protocol version 1, expected 3; upgrade the older side (nodes: `dump` with the old version, then `import`)',
+      ],
       [twoFrames, '1002 9 bytes too many'],
     ] as const) {
       const client = await RawClient.connect(server.address, { greet: false });

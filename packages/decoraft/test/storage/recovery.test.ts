@@ -215,7 +215,7 @@ describe('damage in the middle', () => {
 });
 
 describe('format versions', () => {
-  it.each([1, 2, 3, 5])('a segment of format %i is rejected by its version', async (formatVersion) => {
+  it.each([4, 6])('a segment of format %i is rejected by its version', async (formatVersion) => {
     const { disk } = await threeRecords();
     const header = decodeSegmentHeader(disk.content(segmentFile(1)), SALT);
     if (!header) throw new Error('the header is there');
@@ -223,12 +223,12 @@ describe('format versions', () => {
     expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
       message: expect.stringContaining(
-        `format version ${formatVersion}, but this release supports only version 4`,
+        `format version ${formatVersion}, but this release supports only version 5`,
       ) as unknown,
     });
   });
 
-  it.each([1, 2, 3, 5])('metadata of format %i is rejected by its version', async (format) => {
+  it.each([4, 6])('metadata of format %i is rejected by its version', async (format) => {
     const { disk } = await threeRecords();
     const line = JSON.stringify({ format, more: true });
     disk.put('data/metadata', Buffer.from(`${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`));

@@ -79,7 +79,7 @@ describe('a damaged snapshot that the log needs', () => {
     });
   });
 
-  it.each([2, 4])('of format %i is rejected by its version', async (format) => {
+  it.each([3, 5])('of format %i is rejected by its version', async (format) => {
     const disk = await diskWithSnapshots(5);
     const header = Buffer.from(disk.content(NEWEST).buffer, 0, HEADER_BYTES);
     header.writeUInt32LE(format, 8);
@@ -87,7 +87,7 @@ describe('a damaged snapshot that the log needs', () => {
     expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
       message: expect.stringContaining(
-        `format version ${format}, but this release supports only version 3`,
+        `format version ${format}, but this release supports only version 4`,
       ) as unknown,
     });
   });

@@ -18,4 +18,11 @@ export const SEMANTICS: readonly Mutation[] = [
     find: 'getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version)',
     replace: 'getSemantics(FIRST_SEMANTICS.version)',
   },
+  {
+    name: 'formats: a directory of an older format is locked before its refusal',
+    test: 'test/semantics/older-format.test.ts',
+    file: 'packages/decoraft/src/storage/durable-storage.ts',
+    find: 'if (isNative) await assertKnownFormat(directory);',
+    replace: '',
+  },
 ];

@@ -6,16 +6,16 @@ import { TABLE } from './payslip.table.js';
 
 export const Payslip: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '495d068d8912',
+    id: 'f1125b530082',
     release: 1,
     fingerprint: {
       hooks: 'd08928d98354',
-      'index closed': 'cb7c563fff07',
-      'index forMembers': 'cb7c563fff07',
-      'index forOwner': 'cb7c563fff07',
-      'index forStaff': 'cb7c563fff07',
-      'index open': 'cb7c563fff07',
-      'index rolesAlone': 'cb7c563fff07',
+      'index closed': 'e10723bd5292',
+      'index forMembers': 'e10723bd5292',
+      'index forOwner': 'e10723bd5292',
+      'index forStaff': 'e10723bd5292',
+      'index open': 'e10723bd5292',
+      'index rolesAlone': 'e10723bd5292',
       'count closed': '1',
       'count rolesAlone': '1',
       'count open': '1',

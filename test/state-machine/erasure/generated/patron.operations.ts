@@ -12,7 +12,7 @@ export const Patron: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '7d6c011bbf60',
+    id: 'afd61c765edd',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -22,7 +22,7 @@ export const Patron: typeof Source = defineOperations(Source, TABLE, {
       'command signUp': '502f44e35013',
       'field coins': '731e8a229f21',
       'field email': 'b133ce779030',
-      hooks: 'd036d877d7dd',
+      hooks: '314c48fa819f',
     },
   },
   sources: {

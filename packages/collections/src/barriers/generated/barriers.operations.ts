@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Barriers as Source } from '../barriers.machine.js';
-import { default as release2 } from '../releases/barriers/0002-9ca4a24e1dd2.release.js';
 import { TABLE } from './barriers.table.js';
 
 export const Barriers: typeof Source = defineOperations(Source, TABLE, {
@@ -36,7 +35,6 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       bundle: '3a7fbf73f1a5',
     },
   },
-  releases: [release2],
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

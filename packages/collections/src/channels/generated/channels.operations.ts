@@ -2,20 +2,18 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Channels as Source } from '../channels.machine.js';
-import { default as release2 } from '../releases/channels/0002-e2a33762abed.release.js';
 import { TABLE } from './channels.table.js';
 
 export const Channels: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'e2a33762abed',
-    release: 2,
+    id: 'ad297354a1d6',
+    release: 3,
     fingerprint: {
       'command publish': '6a9a6857f64d',
       hooks: '070aec2b903f',
+      bundle: '0e327957822c',
     },
   },
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../channels.machine.ts': 'a75f91c2',

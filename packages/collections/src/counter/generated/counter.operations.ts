@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Counter as Source } from '../counter.machine.js';
-import { default as release2 } from '../releases/counter/0002-eb6189b5a3a8.release.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
@@ -12,8 +11,8 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'eb6189b5a3a8',
-    release: 2,
+    id: 'b66633cfa48a',
+    release: 3,
     fingerprint: {
       'command compareAndSet': '6bbdba5c2a85',
       'command decrement': '3cd45a762506',
@@ -21,10 +20,9 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       'command reset': '981d0ecae67b',
       'field count': '731e8a229f21',
       hooks: '070aec2b903f',
+      bundle: '3fd949188e4a',
     },
   },
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../counter.machine.ts': '3b9430bb',

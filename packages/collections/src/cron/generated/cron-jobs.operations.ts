@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
-import { default as release2 } from '../releases/cron-jobs/0002-2f6adbd47aa3.release.js';
 import { TABLE } from './cron-jobs.table.js';
 
 export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
@@ -39,7 +38,6 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       bundle: '9080f710af0a',
     },
   },
-  releases: [release2],
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

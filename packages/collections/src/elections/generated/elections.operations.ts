@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Elections as Source } from '../elections.machine.js';
-import { default as release2 } from '../releases/elections/0002-b104110b160e.release.js';
 import { TABLE } from './elections.table.js';
 
 export const Elections: typeof Source = defineOperations(Source, TABLE, {
@@ -33,7 +32,6 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       bundle: '3bbb1e3c9a42',
     },
   },
-  releases: [release2],
   isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Locks as Source } from '../locks.machine.js';
-import { default as release2 } from '../releases/locks/0002-020b46e55c83.release.js';
 import { TABLE } from './locks.table.js';
 
 export const Locks: typeof Source = defineOperations(Source, TABLE, {
@@ -36,7 +35,6 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       bundle: '470c90b2846d',
     },
   },
-  releases: [release2],
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -25,7 +25,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: 'e4fb81aa3973',
-    release: 1,
+    release: 3,
     fingerprint: {
       'command clear': '9db8bf9562b3',
       'command compareAndSet': '3c7885ea2d4f',

@@ -38,7 +38,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '819a2b39b810',
-    release: 1,
+    release: 3,
     fingerprint: {
       'command acknowledge': 'b9db5fc2586e',
       'command configure': '8e54f4600509',

@@ -15,7 +15,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: 'a2b390dfa0e9',
-    release: 1,
+    release: 3,
     fingerprint: {
       'command block': '071d837bdb0e',
       'command countFree': 'f95805c16932',

@@ -21,7 +21,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '40ac91ca71d8',
-    release: 1,
+    release: 3,
     fingerprint: {
       'command abandon': '7dc38b134216',
       'command claim': 'b01a0e379bda',

@@ -16,7 +16,7 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '4f2dfd9440f5',
-    release: 1,
+    release: 3,
     fingerprint: {
       'command add': '165e17f63723',
       'command clear': '42430f2e0faf',

@@ -295,7 +295,7 @@ function toDialError(thrown: unknown): DecoraftError {
 
 /**
  * Returns the claim `sub` of a JSON Web Token without verifying it, or `undefined` for other tokens. The claim
- * reveals a new user while no node is reachable, and with nodes of rc.2, which do not name the user.
+ * reveals a new user while no node is reachable.
  */
 function readSubject(token: string): string | undefined {
   const [, payload = ''] = token.split('.');

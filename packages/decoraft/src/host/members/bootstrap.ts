@@ -161,19 +161,15 @@ export function decideBootstrap(
 }
 
 export function encodeBootstrapQuery({ cluster, disk, founders, id }: BootstrapQuery): Uint8Array {
-  const writer = new ByteWriter().text(id).u32(disk).u32(cluster);
-  // Both are equal in a cluster that rc.2 has founded. Its nodes may be unable to read a further field.
-  if (founders !== cluster) writer.u32(founders);
-  return writer.finish();
+  return new ByteWriter().text(id).u32(disk).u32(cluster).u32(founders).finish();
 }
 
 /** @throws DecoraftError `InvalidArgument` if the bytes are malformed. */
 export function decodeBootstrapQuery(bytes: Uint8Array): BootstrapQuery {
   const reader = new ByteReader(bytes);
-  const query = { id: reader.text(), disk: reader.u32(), cluster: reader.u32() };
-  const founders = reader.remaining > 0 ? reader.u32() : query.cluster;
+  const query = { id: reader.text(), disk: reader.u32(), cluster: reader.u32(), founders: reader.u32() };
   reader.end();
-  return { ...query, founders };
+  return query;
 }
 
 /** One byte on the wire; never renumbered. */
@@ -270,7 +266,7 @@ export function createClusterId(members: readonly MemberAddress[], disks: readon
   return hashFounders(members) + hashList(disks.map(String).toSorted());
 }
 
-/** Returns the start of the ID of every cluster with these initial members. In rc.2, it was the whole ID. */
+/** Returns the start of the ID of every cluster with these initial members. */
 export function hashFounders(members: readonly MemberAddress[]): string {
   return hashList(sortMembers(members).map(({ address, id }) => `${id}=${address}`));
 }

@@ -32,7 +32,7 @@ export interface NodeIdentity {
   readonly disk: number;
   /** See `getClusterFingerprint`; 0 unless the node is running. */
   readonly cluster: number;
-  /** Empty unless the node is running, and for a node of rc.2. */
+  /** Empty unless the node is running. */
   readonly clusterId: string;
   /** The advertised address. */
   readonly address: string;
@@ -66,7 +66,7 @@ export function decodeIdentity(bytes: Uint8Array): NodeIdentity {
     address: reader.text(),
     leaderAddress: reader.text(),
     founders: readMany(reader, () => ({ id: reader.text(), address: reader.text() })),
-    clusterId: reader.remaining > 0 ? reader.text() : '',
+    clusterId: reader.text(),
   };
 }
 

@@ -101,11 +101,6 @@ export class RepairService {
     { replica, snapshots }: RaftNode,
     repair: RepairProposal,
   ): Promise<RepairResponse | undefined> {
-    if (repair.seenHash === undefined)
-      return {
-        kind: 'refused',
-        reason: 'its plan has no hash of the state; update the command line, and make a new plan',
-      };
     const pause = async (): Promise<void> => {
       await new Promise<void>((resolve) => this.#host.ports.soon(resolve));
       await snapshots.whenRestored();

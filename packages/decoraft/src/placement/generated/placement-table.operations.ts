@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../state-machine/index.js';
 import { PlacementTable as Source } from '../placement-table.machine.js';
-import { default as release2 } from '../releases/placement-table/0002-24c3959fe113.release.js';
 import { TABLE } from './placement-table.table.js';
 
 export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
@@ -20,8 +19,8 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '24c3959fe113',
-    release: 2,
+    id: '8b6ec8000944',
+    release: 3,
     fingerprint: {
       'command assign': 'd10ea9bbd051',
       'command claim': '887f8eeb5cb3',
@@ -36,10 +35,9 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       'field foundings': '8dd1c3c9f35b',
       'field groups': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
+      bundle: '9b35a340e28e',
     },
   },
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../placement-table.machine.ts': '3a6352b2',

@@ -379,7 +379,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#batcher.flush();
   }
 
-  #open({ maxMessageBytes, readsPrincipal }: Hello, visitor: Visitor): void {
+  #open({ maxMessageBytes, token }: Hello, visitor: Visitor): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#visitor = visitor;
@@ -401,7 +401,7 @@ export class ServerConnection implements ConnectionEvents {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    this.#sendHello(visitor, readsPrincipal ? visitor.caller?.principal.id : undefined);
+    this.#sendHello(visitor, token ? visitor.caller?.principal.id : undefined);
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 

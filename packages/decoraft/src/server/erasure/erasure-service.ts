@@ -1,6 +1,6 @@
 /** The leader's side of an erasure: small steps in one part of a group. `eraser.ts` puts them in order. */
 import type { Archive } from '../../archive/index.js';
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../base/index.js';
 import { getLeaderNode, type GroupHost, type RaftNode } from '../../host/index.js';
 import {
   checkEntityKey,
@@ -136,6 +136,11 @@ async function erase(
   const replyGraceMs = Math.min(maxHistoryMs, MAX_REPLY_GRACE_MS);
   const proposal = encodeProposal({ ...request, ...record, kind: 'erase', replyGraceMs });
   if (!node.replica.split.isChild) {
+    await backup?.archive.assertKnownFormat(host.group).catch((cause: unknown) => {
+      if (!hasCode(cause, 'Unimplemented')) throw cause;
+      // With that code, the caller would try other nodes until its deadline.
+      throw new DecoraftError('InvalidArgument', getErrorMessageWithoutCode(cause), { cause });
+    });
     // Before the entry: a repeated erasure would no longer find the entities, and so never record them.
     await backup?.archive.openErasures(host.group).add(record);
     host.ports.logger.log('warn', 'a caller requests an erasure', {

@@ -249,14 +249,8 @@ export class ClusterBootstrap implements BootstrappingNode {
 }
 
 /** Returns the ID of a running node's cluster, if these are its initial members. */
-function findFoundedId(
-  { cluster, clusterId }: NodeIdentity,
-  founders: readonly MemberAddress[],
-): string | undefined {
-  const hash = hashFounders(founders);
-  // A node of rc.2 only reports the fingerprint.
-  if (cluster === getClusterFingerprint(hash)) return hash;
-  return clusterId.startsWith(hash) ? clusterId : undefined;
+function findFoundedId({ clusterId }: NodeIdentity, founders: readonly MemberAddress[]): string | undefined {
+  return clusterId.startsWith(hashFounders(founders)) ? clusterId : undefined;
 }
 
 function hasDuplicates(values: readonly string[]): boolean {

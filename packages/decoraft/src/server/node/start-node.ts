@@ -13,7 +13,7 @@ import {
 import { offerProgram } from '../../replay/index.js';
 import { hasAuthentication } from '../../rpc/server/index.js';
 import {
-  assertNoStaticGroups,
+  assertKnownFormat,
   durableReplicaStore,
   durableStorage,
   getPlacedDirectory,
@@ -95,7 +95,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     zone: process.env['DECORAFT_ZONE']?.trim() || undefined,
     ...options.placement,
   };
-  if (dataDir !== IN_MEMORY) await assertNoStaticGroups(dataDir);
+  if (dataDir !== IN_MEMORY) await assertKnownFormat(dataDir);
   const noteCode = dataDir === IN_MEMORY ? undefined : checkCompiledCode(dataDir, logger);
   const node = await assembleNode(
     { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },

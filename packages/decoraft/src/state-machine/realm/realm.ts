@@ -49,11 +49,10 @@ let current: Realm | undefined;
  * @throws DecoraftError `SchemaMismatch` for the release of a later Decoraft.
  */
 export function loadInRealm<Class extends object>(
-  options: RealmOptions | undefined,
+  options: RealmOptions,
   variables: Variables,
   load: (globals: Variables, variables: Variables) => Class,
 ): Class {
-  if (!options) return runPure(undefined, () => load({}, variables));
   const { imports = {}, version } = options;
   if (version !== 1)
     throw new DecoraftError(
@@ -72,7 +71,7 @@ export function loadInRealm<Class extends object>(
   return Object.defineProperty(type, REALM, { value: realm });
 }
 
-/** Takes a class or an instance. Returns `undefined` for sources and for releases of 1.0.0-rc.2. */
+/** Takes a class or an instance. Returns `undefined` for code that runs from its sources. */
 export function findRealm(owner: object): Realm | undefined {
   const type = typeof owner === 'function' ? owner : owner.constructor;
   return (type as { [REALM]?: Realm })[REALM];

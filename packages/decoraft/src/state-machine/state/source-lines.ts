@@ -18,8 +18,7 @@ export interface ReleasedScript extends MappedCode {
   readonly release: number;
   /** The values that the code imports, by their names in it. */
   readonly variables: Readonly<Record<string, unknown>>;
-  /** Missing in releases of 1.0.0-rc.2, which use the globals of the process. */
-  readonly realm?: RealmOptions;
+  readonly realm: RealmOptions;
   /** The lines to insert into the code, in order. */
   readonly shared?: readonly SharedLines[];
 }

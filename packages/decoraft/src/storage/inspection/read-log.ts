@@ -1,5 +1,4 @@
-import { join } from 'node:path';
-import { DecoraftError, noopLogger } from '../../base/index.js';
+import { DecoraftError, hasCode, noopLogger } from '../../base/index.js';
 import type { LogReader } from '../../raft/index.js';
 import { isCorrupted, systemCode, toStorageError } from '../errors.js';
 import { LogView } from '../log/log-view.js';
@@ -91,17 +90,14 @@ export async function listStoredGroups(directory: string): Promise<readonly stri
 }
 
 /**
- * Refuses a data directory with a log in `groups/`. A placed group of that name would start empty.
+ * Refuses a data directory of another format, and writes nothing. Opening the log reports all other problems.
  *
  * @throws DecoraftError `Unimplemented`
  */
-export async function assertNoStaticGroups(directory: string): Promise<void> {
-  for (const group of await listNames(join(directory, 'groups'))) {
-    const path = join(directory, 'groups', group);
-    if (!(await listNames(path)).includes(METADATA_FILE)) continue;
-    const message = `${path} holds a static group, which this build cannot run; nothing was changed. Use the build that wrote it, or move it out of ${directory} to continue without its data`;
-    throw new DecoraftError('Unimplemented', message);
-  }
+export async function assertKnownFormat(directory: string): Promise<void> {
+  await readMetadata(disk, directory).catch((thrown: unknown) => {
+    if (hasCode(thrown, 'Unimplemented')) throw thrown;
+  });
 }
 
 function listNames(path: string): Promise<readonly string[]> {

@@ -24,7 +24,7 @@ export interface SegmentHeader {
 }
 
 /** The format version that this release writes and reads. */
-export const FORMAT_VERSION = 4;
+export const FORMAT_VERSION = 5;
 export const SEGMENT_HEADER_BYTES = 64;
 
 const MAGIC = new TextEncoder().encode('DECORAFT');

@@ -23,7 +23,7 @@ import { type LogBase, withoutSnapshotData } from '../log/log-change.js';
 import { unknownFormat } from '../metadata.js';
 
 /** Independent of the version of the log's format. */
-const SNAPSHOT_FORMAT_VERSION = 3;
+const SNAPSHOT_FORMAT_VERSION = 4;
 
 /** The header of a snapshot file. See FORMAT.md for the layout. */
 export interface SnapshotHeader extends SnapshotDescription {

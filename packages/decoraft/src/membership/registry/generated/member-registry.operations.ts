@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { MemberRegistry as Source } from '../member-registry.machine.js';
-import { default as release2 } from '../releases/member-registry/0002-1a528863dab7.release.js';
 import { TABLE } from './member-registry.table.js';
 
 export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
@@ -18,8 +17,8 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1a528863dab7',
-    release: 2,
+    id: '54c959c7eac5',
+    release: 3,
     fingerprint: {
       'command createGroup': '92da141b76e1',
       'command deleteGroup': '5f8869b0f525',
@@ -32,10 +31,9 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       'field lastIncarnation': '731e8a229f21',
       'field state': 'e8c91039ec2d',
       hooks: '070aec2b903f',
+      bundle: 'dbccc8be1537',
     },
   },
-  releases: [release2],
-  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../member-registry.machine.ts': '7d839a64',

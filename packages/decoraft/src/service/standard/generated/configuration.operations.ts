@@ -7,7 +7,7 @@ import { TABLE } from './configuration.table.js';
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   code: {
     id: '27c223a593c0',
-    release: 1,
+    release: 3,
     fingerprint: {
       hooks: 'e281717651d9',
       bundle: '50ca85d7045a',

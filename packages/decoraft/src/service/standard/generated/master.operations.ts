@@ -7,7 +7,7 @@ import { TABLE } from './master.table.js';
 export const Master: typeof Source = defineOperations(Source, TABLE, {
   code: {
     id: '4d1fb77c2d0c',
-    release: 1,
+    release: 3,
     fingerprint: {
       hooks: 'caca1aaf1af0',
       bundle: 'd32e128f36a3',

@@ -1,7 +1,6 @@
 /** Finds the operations that `ref` names, and checks that their active releases fit the caller. */
 import { DecoraftError, NO_BYTES } from '../../../base/index.js';
 import {
-  BUNDLE_PART,
   createBuildingError,
   findBrokenLink,
   hasPartitions,
@@ -74,9 +73,6 @@ export class Receivers {
       throw createBuildingError(
         `${caller.name} was released for another version of ${name}.${broken.method}; deploy or roll back both together`,
       );
-    // Later builds may run the entries of a release of 1.0.0-rc.2, although their queries differ.
-    if (origin.isLogged && hasBundle(caller) && !hasBundle(receiver))
-      throw createBuildingError(`${name} runs a release of 1.0.0-rc.2; run \`decoraft release\`, and deploy`);
     const operation = receiver.operations.get(operationId(method));
     if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);
     const call = { machine: receiver.id, operation: operation.id as OperationId, args: NO_BYTES };
@@ -98,5 +94,3 @@ export class Receivers {
     throw createBuildingError(`ref: ${problem}`);
   }
 }
-
-const hasBundle = ({ table }: RegisteredMachine): boolean => BUNDLE_PART in (table.code?.fingerprint ?? {});

@@ -248,7 +248,7 @@ export class VersionedMachine {
       if (getDefinition(release.load()).table.code?.release === recorded?.release) yield release.load();
     const sameId = isNewest ? newest : recorded && this.#findClass(recorded.id);
     if (sameId) yield sameId;
-    // Version 1.0.0-rc.2 ran a release with additions without recording it, so the recorded one may be pruned.
+    // A class with another ID may still have all parts of the recorded fingerprint.
     yield newest;
     for (const release of releases) yield release.load();
   }

@@ -48,7 +48,7 @@ export class MessageState {
     state.lastId = reader.u53();
     state.lastChain = reader.u53();
     state.checkedCount = reader.u53();
-    if (reader.remaining > 0) state.recheckMs = reader.f64();
+    state.recheckMs = reader.f64();
     reader.end();
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
@@ -85,8 +85,11 @@ export class MessageState {
       yield* writeChunks(CHUNK.deadLetters, deadLetters, writeLetter);
       yield* writeChunks(CHUNK.needs, stopped, (writer, { need }) => writer.text(JSON.stringify(need)));
     }
-    const head = new ByteWriter().u53(this.lastId).u53(this.lastChain).u53(this.checkedCount);
-    if (this.recheckMs < Infinity) head.f64(this.recheckMs);
+    const head = new ByteWriter()
+      .u53(this.lastId)
+      .u53(this.lastChain)
+      .u53(this.checkedCount)
+      .f64(this.recheckMs);
     return {
       head: head.finish(),
       chunks: writeLetters(),

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 2e4bda11e63f
+// Checksum: 88646c5b1fea
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -49,6 +49,7 @@ function $$load() {
 const $$script = {
   release: 1,
   variables: { $$guard, cmd, qry, StateMachine },
+  realm: { version: 1 },
   code: `\
 const $$enter = () => {
   if (++$$guard.depth > $$guard.maxDepth || $$guard.signal[0] !== 0)

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 7074948c730f
+// Checksum: b7358ad83e93
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -64,6 +64,7 @@ function $$load() {
 const $$script = {
   release: 2,
   variables: { $$guard, cmd, qry, StateMachine },
+  realm: { version: 1 },
   code: `\
 const $$enter = () => {
   if (++$$guard.depth > $$guard.maxDepth || $$guard.signal[0] !== 0)
