@@ -1,4 +1,4 @@
-import {  readFoundingId } from 'decoraft/internal/host';
+import { readFoundingId } from 'decoraft/internal/host';
 import { memoryStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -38,7 +38,9 @@ it('the undo log restores the state wherever a timeout has ended the command', {
       pending: new PendingFields(),
     });
     context['instance'] = instance;
-    expect(() => log.run(() => script.runInContext(context, { timeout: 1 }))).toThrow('timed out');
+    log.open();
+    expect(() => script.runInContext(context, { timeout: 1 })).toThrow('timed out');
+    log.rollBack();
     expect(encode()).toEqual(before);
   }
 });

@@ -15,6 +15,7 @@ import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
+import { READ_ONLY } from './list/read-only.js';
 import { PARTITIONS } from './list/partitions.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
@@ -48,6 +49,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...NESTED_CALLS,
+  ...READ_ONLY,
   ...PARTITIONS,
   ...WORKFLOWS,
   ...SECRETS,

@@ -100,7 +100,7 @@ it.each([{}, { roles: ['*'] }, { access: 'everybody', roles: ['clerk'] }])(
 it('reports a rule that changes the state', () => {
   const access = (_caller: unknown, _key: string, note: object) => Reflect.set(note, 'isSeen', true);
   const note = testMachine(entities(define({ access })), { principal }).get('ada');
-  expect(() => note.when()).toThrow('access is a query but changed the field isSeen');
+  expect(() => note.when()).toThrow('only a command may change this.isSeen');
 });
 
 it('gives a query no other part of the context', () => {
@@ -120,10 +120,7 @@ it('checks and fingerprints a rule with the methods that it calls', { tags: 'slo
     (helper) => generate('room.isOpen()', helper).builds[0]!.code.fingerprint,
   );
   expect(one).not.toEqual(other);
-  const { problems } = generate('room.count++ < 9 && room.isOpen()', 'Date.now() > this.count++');
-  for (const text of ['room.count++', 'Date.now', 'this.count++'])
+  const { problems } = generate('room.isOpen()', 'Date.now() > this.count++');
+  for (const text of ['Date.now', 'this.count++'])
     expect(problems.map(({ message }) => message).join()).toContain(text);
-  const named = `function rule(_caller: unknown, key: string, { ids }: Room) { return ids.sort()[0] === key; }
-    export class Room extends StateMachine { static override access = rule; ids: string[] = []; @cmd enter() {} }`;
-  expect(project.generate(named).problems).toMatchObject([{ code: 'query-changes-state' }]);
 });

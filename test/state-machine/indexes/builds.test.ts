@@ -175,13 +175,14 @@ describe('an index', () => {
         const key = structuredClone(this.points).at(-1)!;
         if (key === 2) this.points.push(100);
         if (key === 3) this.schedule(0, 'clear');
-        this.points = [];
+        if (key === 4) this.points = [];
         return { key };
       }
     }
     defineRelease(Meddling);
     const log = new ScoreLog(Meddling, Meddling, 1);
-    expect(log.call('add', 's1', 2)).toContain('it changes the state');
+    for (const points of [2, 4])
+      expect(log.call('add', 's1', points)).toContain('only a command may change this.points');
     expect(log.call('add', 's1', 3)).toContain('while a command runs');
     expect([log.list(), log.query('total', 's1')]).toEqual([[1], 1]);
   });

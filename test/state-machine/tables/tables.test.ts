@@ -48,7 +48,6 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     const paths: string[] = [];
     const log = new TableLog(create, {
       onNondeterminism: ({ path }) => paths.push(path),
-      verifyQueries: true,
     });
     let runs = 0;
     log.run(({ kept, words }) => void [runs++, words.set(words.size, 'once'), Object.freeze(kept)]);
@@ -87,9 +86,9 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect(() => log.run(() => table().size)).toThrow('only works as a field');
     expect(() => log.run((self) => void (self.words = table()))).toThrow('cannot be replaced');
     expect(() => log.run((self) => void (self.kept = [self.words]))).toThrow('cannot store');
-    expect(() => log.read(({ words }) => words)).toThrow('TableField');
+    expect(() => log.read(({ words }) => words)).toThrow('TableView');
     expect(() => log.read(({ words }) => words.clear())).toThrow(
-      'only a command may change the table things.words',
+      'only a command may change the table this.words',
     );
     expect(() => log.read(({ words }) => words.index('toString' as 'word').range({ limit: 1 }))).toThrow(
       'does not exist',
@@ -156,7 +155,7 @@ it('an access rule reads tables, and cannot write them', () => {
     static override readonly access = (_caller: unknown, _key: string, { words }: Words) => !words.delete(0);
   }
   const things = testMachine(entities(define(Writing)), { principal: { id: 'ann', roles: [] } });
-  expect(() => things.get('a').run(0)).toThrow('has thrown');
+  expect(() => things.get('a').run(0)).toThrow('only a command may change the table this.words');
 });
 
 it('limits a row, a range, and the writes of a command', () => {

@@ -62,13 +62,6 @@ export class MutationFinder {
     return uses.changes;
   }
 
-  /** Like {@link find}, for all uses of a parameter, which may be destructured. */
-  findOfParameter(parameter: ts.ParameterDeclaration): readonly ts.Node[] {
-    const uses = createUses(undefined);
-    this.#followName(parameter.name, parameter, false, uses);
-    return uses.changes;
-  }
-
   #follow(from: Flow, uses: Uses): void {
     let next: Flow | undefined = from;
     while (next) {

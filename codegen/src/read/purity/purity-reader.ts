@@ -42,7 +42,7 @@ const HOOKS = ['sessionEnded', 'beforeErasure', 'migrate', '$rebuildIndexes'];
 /**
  * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which
  * functions are called. Calls through interfaces, parameters or `any`, and the code of packages, are not
- * followed. In development, nodes catch more at run time: they watch the state during queries and run
+ * followed. Nodes catch more at run time: they refuse each write of a query, and in development they run
  * commands twice. Caches what it reads, so create a new one when files change.
  */
 export class PurityReader {
@@ -91,10 +91,7 @@ export class PurityReader {
         ...findOutsideOfCommands(machine, traversal, options),
         ...shared,
       ].map((found) => this.#createImpurity(found)),
-      effects: [
-        ...this.#readEffects(machine, entries, publicMembers, options),
-        ...this.#readRuleEffects(machine, entries, options),
-      ],
+      effects: this.#readEffects(machine, entries, publicMembers, options),
       allowances: readAllowances(declaration.compilerNode, traversal.visitedCode, this.#locate),
     };
   }
@@ -168,21 +165,6 @@ export class PurityReader {
       kind,
       ...this.#describe(node, visited),
     }));
-  }
-
-  /** An access rule receives the machine as its third parameter, wherever it is declared. */
-  #readRuleEffects(
-    machine: Classes,
-    entries: readonly Entry[],
-    options: TraversalOptions,
-  ): readonly EffectModel[] {
-    const traversal = new CallGraphTraversal(machine, options);
-    traversal.traverse(entries.filter(({ code, model }) => model.name === 'access' && isStatic(code)));
-    return traversal.visitedCode.flatMap((visited) =>
-      listThirdParameters(visited.code)
-        .flatMap((parameter) => this.#changes.findOfParameter(parameter))
-        .map((node): EffectModel => ({ kind: 'mutates', ...this.#describe(node, visited) })),
-    );
   }
 
   #createImpurity({ impurity: { kind, node }, visited }: Found): ImpurityModel {
@@ -262,12 +244,6 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
   );
   if (rows) yield createEntry({ role: 'hook', name: 'migrateRows' }, rows);
   if (access) yield createEntry({ role: 'query', name: 'access' }, access);
-}
-
-function listThirdParameters(node: ts.Node): readonly ts.ParameterDeclaration[] {
-  const found = ts.isFunctionLike(node) ? node.parameters.slice(2, 3) : [];
-  ts.forEachChild(node, (child) => void found.push(...listThirdParameters(child)));
-  return found;
 }
 
 /** Whether `this.context` is followed by `.principal`, or is destructured into nothing else. */

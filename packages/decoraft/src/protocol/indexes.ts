@@ -152,7 +152,12 @@ export function mergePages(
     .toSorted(([one], [other]) => compare(one, other));
   const last = items.length > limit ? items[limit - 1]![0] : end;
   return {
-    items: items.slice(0, limit).map(([, entity, key, value]) => ({ entity, key, value: decode(value) })),
+    items: items.slice(0, limit).map(([, entity, key, value]) => ({
+      entity,
+      // On a node, the item belongs to the cache.
+      key: typeof key === 'object' ? [...key] : key,
+      value: decode(value),
+    })),
     ...(last !== undefined && { next: formatCursor(parts[0]!.id, last) }),
     ...(isIncomplete && { isIncomplete }),
     ...(count && { count: sumCounts(parts) }),

@@ -230,7 +230,6 @@ class MachineDriver implements TestMachineControls {
       { encode: encodeValue, decode: decodeValue },
       {
         project: testProject,
-        verifyQueries: true,
         onBug: (bug) => this.#bugs.push(bug),
         beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
         onNondeterminism: (differed) => (this.#defect ??= toNondeterminismError(differed)),

@@ -100,7 +100,7 @@ describe('a built-in machine', () => {
     ]);
   });
 
-  it('is checked for changes by queries, like any machine in development', () => {
+  it('refuses the writes of queries, like any machine', () => {
     class Writer extends StateMachine {
       count = 0;
       @qry seen(): number {
@@ -108,7 +108,7 @@ describe('a built-in machine', () => {
       }
     }
     defineOperations(Writer, createTable('Writer', { seen: ['qry'] }));
-    const frozen = new ActiveReplica(jsonCodec, { verifyQueries: true });
+    const frozen = new ActiveReplica(jsonCodec);
     frozen.machines.registerBuiltIn(CONFIGURATION_NAME, new Writer());
     const question = call(CONFIGURATION_NAME, 'seen');
     expect(frozen.query(question)).toMatchObject({ kind: 'error', code: 'CommandRejected' });

@@ -26,8 +26,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a caller shares objects with its receiver',
     test: CALLS,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'copyValue(codec, bound.invoke(self, args))',
-    replace: 'bound.invoke(self, args)',
+    find: 'copyValue(this.#group.codec, run.unwrapResult(invoke(self)))',
+    replace: 'run.unwrapResult(invoke(self))',
   },
   {
     name: 'nested calls: the access of a receiver is not checked',
@@ -75,8 +75,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a live join misses the entities that it has read',
     test: LIVE,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'live.observeEntity(machine);',
-    replace: 'machine;',
+    find: 'this.#group.live.observe(machine)',
+    replace: 'undefined',
   },
   {
     name: 'nested calls: users share a join that has passed an access rule',

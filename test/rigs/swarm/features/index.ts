@@ -46,6 +46,7 @@ import { uniqueKeys } from './unique-keys.js';
 import { upgrades } from './upgrades.js';
 import { versions } from './versions.js';
 import { workflows } from './workflows.js';
+import { writingQueries } from './writing-queries.js';
 
 export const FEATURES: readonly Feature[] = [
   pauses,
@@ -81,6 +82,7 @@ export const FEATURES: readonly Feature[] = [
   sessions,
   idempotencyKeys,
   oddValues,
+  writingQueries,
   limits,
   quotas,
   access,

@@ -268,7 +268,6 @@ function createState(
         if (isDevelopment) shareStack(bug);
       },
       ...(isDevelopment && {
-        verifyQueries: true,
         onNondeterminism(differed: NondeterministicCommand) {
           logNondeterminism(logger, differed);
           emitSafely(() => events.emit('nondeterminism', differed));

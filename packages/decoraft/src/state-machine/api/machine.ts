@@ -158,6 +158,19 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
 /** @throws DecoraftError `InvalidArgument` outside of a command. Its message names `member`. */
 export let getRunning: (machine: StateMachine, member: string) => Running;
 
+/** See {@link constructOn}. */
+let substitute: StateMachine | undefined;
+
+/** Calls `construct`, whose constructors receive `self` as `this` in place of a new instance of the same class. */
+export function constructOn(self: StateMachine, construct: () => unknown): void {
+  substitute = self;
+  try {
+    construct();
+  } finally {
+    substitute = undefined;
+  }
+}
+
 /**
  * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods
  * read it, and `@sub` fields are events.
@@ -322,7 +335,15 @@ export abstract class StateMachine {
     setRunning = (machine, running) => {
       machine.#running = running;
     };
-    getRunning = (machine, member) => machine.#getRunning(member);
+    getRunning = (machine, member) => {
+      // In a query, a rule or an index, `this` is a read-only view, which lacks the field.
+      if (#running in machine && machine.#running) return machine.#running;
+      throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
+    };
+  }
+
+  constructor() {
+    if (substitute && Object.getPrototypeOf(substitute) === new.target.prototype) return substitute;
   }
 
   /**
@@ -332,7 +353,7 @@ export abstract class StateMachine {
    * @throws DecoraftError `InvalidArgument` anywhere else.
    */
   protected get context(): CommandContext {
-    return (findQueryContext() as CommandContext | undefined) ?? this.#getRunning('context').context;
+    return (findQueryContext() as CommandContext | undefined) ?? getRunning(this, 'context').context;
   }
 
   /**
@@ -388,7 +409,7 @@ export abstract class StateMachine {
     ...args: Args
   ): TimerId {
     // `this` is declared this way only so that the compiler can check the method name and arguments.
-    const { context, timers } = (this as unknown as StateMachine).#getRunning('schedule');
+    const { context, timers } = getRunning(this as unknown as StateMachine, 'schedule');
     return timers.schedule(context.time, { delayMs, method, args });
   }
 
@@ -407,7 +428,7 @@ export abstract class StateMachine {
     method: Method,
     ...args: Args
   ): TimerId {
-    const { context, timers } = (this as unknown as StateMachine).#getRunning('scheduleReserved');
+    const { context, timers } = getRunning(this as unknown as StateMachine, 'scheduleReserved');
     return timers.schedule(context.time, { delayMs, method, args, isReserved: true });
   }
 
@@ -420,7 +441,7 @@ export abstract class StateMachine {
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected cancel(timer: TimerId): boolean {
-    return this.#getRunning('cancel').timers.cancel(timer);
+    return getRunning(this, 'cancel').timers.cancel(timer);
   }
 
   /**
@@ -448,11 +469,11 @@ export abstract class StateMachine {
     machine: string,
     key?: string,
   ): MessageSender<Machine> {
-    this.#getRunning('send');
+    getRunning(this, 'send');
     const get =
       (_target: object, method: string | symbol) =>
       (...args: unknown[]): void => {
-        const { context, timers } = this.#getRunning('send');
+        const { context, timers } = getRunning(this, 'send');
         const to = { machine, key, firstName: getFirstName(type, String(method)) };
         timers.schedule(context.time, { delayMs: 0, method: String(method), args, to });
       };
@@ -466,7 +487,7 @@ export abstract class StateMachine {
    * @throws DecoraftError `InvalidArgument` outside of a command, or in a single machine.
    */
   protected destroy(): void {
-    this.#getRunning('destroy').destroy();
+    getRunning(this, 'destroy').destroy();
   }
 
   /**
@@ -479,7 +500,7 @@ export abstract class StateMachine {
    *   with `access = 'owner'`.
    */
   protected declareOwner(user: string | undefined): void {
-    const running = this.#getRunning('declareOwner');
+    const running = getRunning(this, 'declareOwner');
     if (this.key === undefined)
       throw new DecoraftError(
         'InvalidArgument',
@@ -491,11 +512,6 @@ export abstract class StateMachine {
         "declareOwner: with access = 'owner', the key is the owner; remove the call",
       );
     running.declareOwner(user === undefined ? NO_OWNER : toPrincipal({ id: user, roles: [] }).id);
-  }
-
-  #getRunning(member: string): Running {
-    if (this.#running) return this.#running;
-    throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
   }
 }
 

@@ -1,6 +1,6 @@
 import { ANONYMOUS, copyPrincipal, DecoraftError, type Principal } from '../../base/index.js';
 
-/** A variable, because `this` may be a proxy in a live query, which has no `#` fields. */
+/** A variable, because `this` is a proxy in a query, which has no `#` fields. */
 let running: QueryCaller | undefined;
 
 /** The caller of a query. */

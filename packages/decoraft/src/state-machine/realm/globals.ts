@@ -51,6 +51,8 @@ export function createGlobals(): Globals {
     crypto,
     performance,
     process: overlay(globalThis.process ?? {}, processMembers),
+    // A library may keep this function while it loads, and call it with proxies: see `state/structured-clone.ts`.
+    structuredClone: (...args: Parameters<typeof structuredClone>) => structuredClone(...args),
     globalThis: global,
     global,
     self: global,

@@ -227,9 +227,8 @@ export function replaceTail(array: unknown[], start: number, tail: readonly unkn
 /** The key of an access that concerns a whole object. */
 export const ALL_KEYS = Symbol('decoraft.allKeys');
 
-/** Receives the accesses that pass the proxies of an undo log, before they happen. See `live-queries.ts`. */
-export interface AccessObserver {
-  read(target: object, key: unknown): void;
+/** Receives the writes that pass the proxies of an undo log, before they happen. See `live-queries.ts`. */
+export interface WriteObserver {
   write(target: object, key: unknown): void;
   /** In addition to {@link write}, receives the elements that leave an array, and those that enter it. */
   replace?(removed: readonly unknown[], added: readonly unknown[]): void;

@@ -25,12 +25,17 @@ export function getPrivateFields(instance: StateMachine): readonly string[] {
   return [...new Set([...sources.flatMap(findNativeFields), ...sources.flatMap(findCompiledFields)])];
 }
 
+const PRIVATE_METHODS = [ACCESSED, ADDED_BY_HELPER, ADDED_BY_TYPESCRIPT, /_instances\b/];
+const hasPrivateMethodsByClass = new WeakMap<object, boolean>();
+
 /** Whether an instance may have `#` methods or accessors, which only its own constructor can create. */
 export function hasPrivateMethods(instance: StateMachine): boolean {
-  const patterns = [ACCESSED, ADDED_BY_HELPER, ADDED_BY_TYPESCRIPT, /_instances\b/];
-  return [...getClassSources(instance)].some((source) =>
-    patterns.some((pattern) => source.search(pattern) >= 0),
-  );
+  const known = hasPrivateMethodsByClass.get(instance.constructor);
+  if (known !== undefined) return known;
+  const source = [...getClassSources(instance)].join('\n');
+  const isFound = PRIVATE_METHODS.some((pattern) => source.search(pattern) >= 0);
+  hasPrivateMethodsByClass.set(instance.constructor, isFound);
+  return isFound;
 }
 
 /**

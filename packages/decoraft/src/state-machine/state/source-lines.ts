@@ -115,7 +115,13 @@ export function runScript(script: ReleasedScript): ReleasedClass {
 const isLibrary = (path: string): boolean => /node_modules\/|\.[cm]?js(?::\d+)?$/.test(path);
 
 /** Whether the stack has a function of a library in a release. */
-export function isLibraryRunning(): boolean {
+export const isLibraryRunning = (): boolean => listRunningPlaces().some(isLibrary);
+
+/** Returns the innermost line of a release on the stack that is not in a library, such as `src/account.machine.ts:7`. */
+export const findRunningLine = (): string | undefined =>
+  listRunningPlaces().find((place) => !isLibrary(place));
+
+function listRunningPlaces(): readonly string[] {
   // oxlint-disable-next-line unbound-method -- It is only put back.
   const { prepareStackTrace, stackTraceLimit } = Error;
   // The program may have installed a formatter that changes the frames.
@@ -125,7 +131,7 @@ export function isLibraryRunning(): boolean {
   });
   try {
     const frames = [...String(new Error('the current stack').stack).matchAll(FRAME)];
-    return frames.some(([, name, line, column]) => isLibrary(findPlace(name!, line!, column!) ?? ''));
+    return frames.flatMap(([, name, line, column]) => findPlace(name!, line!, column!) ?? []);
   } finally {
     Object.assign(Error, { prepareStackTrace, stackTraceLimit });
   }

@@ -7,6 +7,7 @@ import { type AnyIndex, TableField, withTables } from '../api/table.js';
 import { encodeKeys } from './index-keys.js';
 import { encodeState } from './encoder.js';
 import { copyState, Intake } from './intake.js';
+import { runReadOnly } from './read-only/read-only-run.js';
 import { type Realm, runPure } from '../realm/realm.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
@@ -71,7 +72,20 @@ export const getConstraints = (index: AnyIndex): IndexConstraints =>
   typeof index === 'function' ? {} : index;
 
 /** Runs the user's function for a row, and returns its keys in an index. They are not checked yet. */
-export function listIndexKeys(index: AnyIndex, value: unknown, key: OrderedKey): readonly OrderedKey[] {
+export function listIndexKeys(
+  index: AnyIndex,
+  row: { readonly key: OrderedKey; readonly value: unknown },
+  realm: Realm | undefined,
+  where: string,
+): readonly OrderedKey[] {
+  return runReadOnly({ where }, (run) => {
+    const value = run.view(row.value, 'the row');
+    const key = run.view(row.key, 'the key of the row') as OrderedKey;
+    return callPure(realm, where, () => run.unwrapResult(callIndex(index, value, key)));
+  });
+}
+
+function callIndex(index: AnyIndex, value: unknown, key: OrderedKey): readonly OrderedKey[] {
   if (typeof index !== 'function' && index.keys) return index.keys(value, key);
   const indexKey = (typeof index === 'function' ? index : index.key)(value, key);
   return indexKey === undefined ? [] : [indexKey];
@@ -123,7 +137,7 @@ export function encodeRow(
     const index = indexes[name]!;
     const { countPrefix } = getConstraints(index);
     const place = `${where}.index('${name}')`;
-    const indexKeys = callPure(realm, place, () => listIndexKeys(index, copy, decodeKey(key, 0)[0]));
+    const indexKeys = listIndexKeys(index, { key: decodeKey(key, 0)[0], value: copy }, realm, place);
     for (const indexKey of encodeKeys(indexKeys, place, MAX_INDEX_KEYS)) {
       const entry = encodeKey(name, place) + indexKey;
       entries.push(entry);

@@ -20,7 +20,6 @@ import type { Digest } from './digest.js';
 import { Intake, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
 import {
-  type AccessObserver,
   ALL_KEYS,
   type Collection,
   createEmpty,
@@ -35,8 +34,8 @@ import {
   replaceTail,
   saveContent,
   ShallowCopy,
+  type WriteObserver,
 } from './object-graph.js';
-import { interceptClones } from './structured-clone.js';
 import { ACCESS, type Access, hashField, type ObjectId, type ReadTrace } from './read-trace.js';
 import { digestWrites, getField, hashValue, type Path, REMOVED, type Write } from './value-digest.js';
 
@@ -56,7 +55,7 @@ interface Traced extends Path {
 export class UndoLog implements Owner {
   /** Whether something could not be recorded. Then the command must run again. */
   isAborted = false;
-  readonly observer: AccessObserver | undefined;
+  readonly observer: WriteObserver | undefined;
   readonly #fields: Properties;
   readonly #names: readonly string[];
   readonly #values: readonly unknown[];
@@ -69,8 +68,9 @@ export class UndoLog implements Owner {
   readonly #deferred: (() => void)[] = [];
   readonly #writes: Write[] = [];
   readonly #fieldWrites: Write[] = [];
+  #hasEnded = false;
 
-  constructor(machine: NamedMachine, observer?: AccessObserver) {
+  constructor(machine: NamedMachine, observer?: WriteObserver) {
     this.observer = observer;
     this.#machine = machine;
     this.#fields = machine.instance as unknown as Properties;
@@ -83,37 +83,7 @@ export class UndoLog implements Owner {
     return this.#intake.fault;
   }
 
-  /** Runs a command, once. If this throws, the machine is unchanged; check {@link isAborted} then. */
-  run<Result>(command: () => Result): Result {
-    return interceptClones(this, () => {
-      try {
-        this.open();
-        const result = command();
-        this.prepare();
-        this.commit();
-        return result;
-      } catch (thrown) {
-        this.noteError(thrown);
-        this.rollBack();
-        throw thrown;
-      }
-    });
-  }
-
-  /** Like {@link run}, but always undoes the changes. May be called within the run of another log. */
-  inspect<Result>(read: () => Result): Result {
-    return interceptClones(this, () => {
-      try {
-        this.#wrapFields();
-        const result = read();
-        return this.isAborted ? this.abort() : result;
-      } finally {
-        this.rollBack();
-      }
-    });
-  }
-
-  /** The first step of {@link run}. A transaction takes the steps one by one, for all its logs together. */
+  /** Must precede the command. {@link prepare} and {@link commit} follow it, or else {@link rollBack}. */
   open(): void {
     if (hasRestarted()) this.abort();
     this.#wrapFields();
@@ -171,6 +141,15 @@ export class UndoLog implements Owner {
     return this.abort();
   }
 
+  /** A library may keep a proxy in a cache, and pass it to a query later. */
+  beforeWrite(target: object, key: unknown): void {
+    if (this.#hasEnded)
+      throw new TypeError(
+        'this object of the state was kept from an earlier command; read it from its field again',
+      );
+    this.observer?.write(target, key);
+  }
+
   onRollback(undo: () => void): void {
     this.#undo.push(undo);
   }
@@ -198,7 +177,7 @@ export class UndoLog implements Owner {
     };
   }
 
-  /** Adds the changes of a {@link run} that has succeeded to a digest. */
+  /** Adds the changes of a command that has succeeded to a digest. */
   addWritesTo(digest: Digest): void {
     // The order of the fields depends on whether the instance was restored.
     if (this.#fieldWrites.length > 1)
@@ -278,11 +257,7 @@ export class UndoLog implements Owner {
     if (kind === 'collection') return new CollectionHandler(this, value as Collection);
     if (kind === 'plain' && Object.isExtensible(value))
       return Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value);
-    if (value === this.#fields) {
-      this.observer?.read(value, ALL_KEYS);
-      return undefined;
-    }
-    if (kind === 'secret' || isImmutable(value) || isEvent(value)) return undefined;
+    if (value === this.#fields || kind === 'secret' || isImmutable(value) || isEvent(value)) return undefined;
     return Object.isFrozen(value)
       ? new FrozenHandler(this, value, createEmpty(value))
       : new SealedHandler(this, value);
@@ -331,6 +306,7 @@ export class UndoLog implements Owner {
 
   /** Applies the deletions, which cannot be undone. */
   commit(): void {
+    this.#hasEnded = true;
     for (const change of this.#deferred) change();
     this.#machine.onGrowth?.(this.#intake.bytes);
   }
@@ -350,6 +326,7 @@ export class UndoLog implements Owner {
   }
 
   rollBack(): void {
+    this.#hasEnded = true;
     for (const undo of this.#undo.toReversed()) undo();
     const fields = this.#fields;
     for (const name of Object.keys(fields)) if (!this.#names.includes(name)) delete fields[name];
@@ -460,7 +437,6 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
 
   get(target: Target, key: string | symbol): unknown {
     if (key === HANDLER) return this;
-    this.log.observer?.read(target, key);
     if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
     const value = (target as Properties)[key];
     if (!isReference(value) || Object.hasOwn(target, key)) return this.log.wrap(value, this, key);
@@ -469,17 +445,14 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
   }
 
   has(target: Target, key: string | symbol): boolean {
-    this.log.observer?.read(target, key);
     return this.#deleted?.has(key) ? this.get(target, key) !== undefined : key in target;
   }
 
   ownKeys(target: Target): (string | symbol)[] {
-    this.log.observer?.read(target, ALL_KEYS);
     return Reflect.ownKeys(target).filter((key) => !this.#deleted?.has(key));
   }
 
   getOwnPropertyDescriptor(target: Target, key: string | symbol): PropertyDescriptor | undefined {
-    this.log.observer?.read(target, key);
     const property: PropertyDescriptor | undefined = this.#deleted?.has(key)
       ? undefined
       : Reflect.getOwnPropertyDescriptor(target, key);
@@ -503,7 +476,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
   }
 
   override deleteProperty(target: Target, key: string | symbol): boolean {
-    this.log.observer?.write(target, key);
+    this.log.beforeWrite(target, key);
     if (!Object.hasOwn(target, key)) return true;
     if (!this.#deleted) this.log.onCommit(() => this.#applyDeletions());
     this.log.noteWrite(this, key, REMOVED);
@@ -513,7 +486,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
 
   protected save(key: string | symbol): void {
     const { log, target } = this;
-    log.observer?.write(target, key);
+    log.beforeWrite(target, key);
     const before = (target as Properties)[key];
     if (Object.hasOwn(target, key)) log.onRollback(() => Reflect.set(target, key, before));
     else log.onRollback(() => Reflect.deleteProperty(target, key));
@@ -573,7 +546,6 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const { log, proxy, target } = this;
     // Throws the usual error.
     if (typeof test !== 'function') [].find(test as never);
-    log.observer?.read(target, ALL_KEYS);
     for (let at = 0, { length } = target; at < length; at++) {
       const item = log.wrap(target[at], this, at);
       if (Reflect.apply(test as () => unknown, receiver, [item, at, proxy])) return { at, item };
@@ -583,7 +555,7 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
 
   splice(start: number, count: number, items: readonly unknown[]): unknown[] {
     const { log, target } = this;
-    log.observer?.write(target, ALL_KEYS);
+    log.beforeWrite(target, ALL_KEYS);
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
     const stored = items.map((item) => log.store(item));
     const removed = target.slice(from, from + Math.max(0, Math.trunc(count) || 0));
@@ -614,8 +586,7 @@ function replaceMethods<Self>(
       const handler = findHandler(this);
       return handler ? method(handler as Self, ...args) : native?.apply(this, args);
     };
-    // The target may be the proxy of an outer log.
-    replacements.set(native, replacement).set(replacement, replacement);
+    replacements.set(native, replacement);
   }
   return replacements;
 }
@@ -624,7 +595,7 @@ function replaceMethods<Self>(
 const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
   push: (self, ...items) => {
     const { log, target } = self;
-    log.observer?.write(target, ALL_KEYS);
+    log.beforeWrite(target, ALL_KEYS);
     log.observer?.replace?.([], items);
     const { length } = target;
     log.onRollback(() => (target.length = length));
@@ -668,7 +639,6 @@ class CollectionHandler extends Handler<Collection> {
   get(target: Collection, key: string | symbol): unknown {
     if (key === HANDLER) return this;
     if (key === 'size') {
-      this.log.observer?.read(target, ALL_KEYS);
       return (this.#isCleared ? 0 : target.size - (this.#deleted?.size ?? 0)) + (this.#added?.size ?? 0);
     }
     // Generic code, such as `isDeepStrictEqual`, reads the tag before native checks that no proxy passes.
@@ -679,13 +649,11 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   contains(key: unknown): boolean {
-    this.log.observer?.read(this.target, key);
     return this.#isKept(key) || this.#added?.has(key) === true;
   }
 
   read(key: unknown): unknown {
     const { log, target } = this;
-    log.observer?.read(target, key);
     const isAdded = this.#added?.has(key);
     if (!isAdded && (this.#isCleared || this.#deleted?.has(key))) return undefined;
     const value = (isAdded ? this.#added! : (target as Map<unknown, unknown>)).get(key);
@@ -694,7 +662,7 @@ class CollectionHandler extends Handler<Collection> {
 
   write(key: unknown, value: unknown): Collection {
     const { log, target } = this;
-    log.observer?.write(target, key);
+    log.beforeWrite(target, key);
     log.noteWrite(this, key, value);
     if (this.#isKept(key)) {
       const before = target instanceof Map ? target.get(key) : undefined;
@@ -711,7 +679,7 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   remove(key: unknown): boolean {
-    this.log.observer?.write(this.target, key);
+    this.log.beforeWrite(this.target, key);
     // A key that the collection lacks may be any object of the program.
     if (this.#isKept(key) || this.#added?.has(key)) this.log.noteWrite(this, key, REMOVED);
     if (!this.#isKept(key)) return this.#added?.delete(key) === true;
@@ -721,7 +689,7 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   clear(): void {
-    this.log.observer?.write(this.target, ALL_KEYS);
+    this.log.beforeWrite(this.target, ALL_KEYS);
     this.#markChanged();
     this.log.noteWrite(this, ALL_KEYS, REMOVED);
     this.#isCleared = true;
@@ -738,7 +706,6 @@ class CollectionHandler extends Handler<Collection> {
 
   /** Like a native iterator, the result sees later changes and stays open after a `break`. */
   iterate<Item>(toItem: (key: unknown, value: unknown) => Item): Iterable<Item> {
-    this.log.observer?.read(this.target, ALL_KEYS);
     return Object.defineProperty(this.#generate(toItem), 'return', { value: undefined });
   }
 

@@ -61,10 +61,7 @@ export class EntityAccess implements Feature, Guard {
     calls.runLocal(describeRule(instances.read(key), key, caller), () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
-      const decide = (): void =>
-        this.#checkAlone({ machine: entity, key, method }, { principal: caller, isLogged: false });
-      if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, decide);
-      else decide();
+      this.#checkAlone({ machine: entity, key, method }, { principal: caller, isLogged: false });
     });
   }
 

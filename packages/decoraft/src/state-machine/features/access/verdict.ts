@@ -12,12 +12,14 @@ import {
   isTrusted,
   type KeyPart,
   type Principal,
+  rethrowFault,
 } from '../../../base/index.js';
-import { findIndexPartition, type Operation } from '../../../protocol/index.js';
+import { findIndexPartition, isBuilding, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { AccessRequest, RuleRunner } from '../../replica/registry/seams.js';
 import { reportBug } from '../../state/bugs.js';
+import { WriteRefused } from '../../state/read-only/read-only-run.js';
 import { getAccess } from './declaration.js';
 
 export interface Refusal {
@@ -99,21 +101,22 @@ function runRule(
 ): Refusal | undefined {
   const { key, machine, method, range } = request;
   const subject = `the access rule of ${range ? 'the index' : 'its class'}`;
-  const decide = (state: StateMachine): Refusal | undefined => {
+  const decide = (state: StateMachine): unknown => {
     const args = range
       ? [caller, getPrefix(request)]
       : [caller, key, state, { kind: method.kind, method: method.name }];
-    try {
-      const verdict: unknown = forbidContext('access', () =>
-        Reflect.apply(rule, machine.instance.constructor, args),
-      );
-      return verdict === true ? undefined : { reason: `${subject} has refused it` };
-    } catch (thrown) {
-      reportBug(machine, range ? method.name : 'access', thrown);
-      // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
-      return { reason: `${subject} has thrown; make it return true or false` };
-    }
+    return forbidContext('access', () => Reflect.apply(rule, machine.instance.constructor, args));
   };
   const partition = range && findIndexPartition(machine.table, method.name, range.prefix);
-  return rules.runRule(machine, decide, partition);
+  try {
+    const verdict = rules.runRule(machine, decide, partition);
+    return verdict === true ? undefined : { reason: `${subject} has refused it` };
+  } catch (thrown) {
+    rethrowFault(thrown);
+    if (isBuilding(thrown)) throw thrown;
+    reportBug(machine, range ? method.name : 'access', thrown);
+    if (thrown instanceof WriteRefused) return { reason: `${subject} has failed: ${thrown.plainMessage}` };
+    // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
+    return { reason: `${subject} has thrown; make it return true or false` };
+  }
 }

@@ -9,7 +9,7 @@
  */
 import { isEvent } from '../../api/event.js';
 import {
-  type AccessObserver,
+  type WriteObserver,
   ALL_KEYS,
   type Collection,
   findReachable,
@@ -33,7 +33,7 @@ interface Changes {
 }
 
 /** Records the values that one command overwrites, and compares their size with that of the new values. */
-export class GrowthObserver implements AccessObserver {
+export class GrowthObserver implements WriteObserver {
   readonly #machine: object;
   readonly #fieldsBefore: readonly unknown[];
   readonly #written = new Set<object>();
@@ -48,8 +48,6 @@ export class GrowthObserver implements AccessObserver {
     this.#machine = machine;
     this.#fieldsBefore = Object.values(machine);
   }
-
-  read(): void {}
 
   expose(): void {}
 

@@ -111,7 +111,7 @@ export class Attempt {
     const { fields } = this.first;
     try {
       fields.open();
-      return fields.log ? interceptClones(fields.log, work) : work();
+      return this.first.command.machine.isTransactional ? interceptClones(fields.log, work) : work();
     } catch (thrown) {
       fields.log?.noteError(thrown);
       this.#undoFields();

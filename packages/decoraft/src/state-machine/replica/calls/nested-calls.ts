@@ -41,6 +41,8 @@ import type { BoundOperation } from '../registry/operation.js';
 import type { AccessRequest, Features, RuleRunner } from '../registry/seams.js';
 import type { Attempt, Change } from './attempt.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
+import { memoizeOutcome } from './protect-fields.js';
+import { type InstanceReader, readInstance } from '../execution/read-instance.js';
 import { type Origin, type Receivers, refuseCall } from './receivers.js';
 
 export interface NestingGroup extends SemanticsSource {
@@ -133,16 +135,17 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   ): Result {
     const sources = createFixedSources(this.#group.time, this);
     const earlierFailure = this.#failure;
-    const verdict = runInRealm(findRealm(machine.instance), sources, () =>
-      new QueryCaller(this.principal).run(() =>
-        this.#enter('access rule', machine, ({ instance }) => decide(instance), partition),
+    const read = (): Result => this.#read(machine, 'access', decide);
+    const getVerdict = memoizeOutcome(() =>
+      runInRealm(findRealm(machine.instance), sources, () =>
+        new QueryCaller(this.principal).run(() => this.#enter('access rule', machine, read, partition)),
       ),
     );
     // The rule cannot decide yet, even if it has caught this error.
     if (isBuilding(this.#failure)) throw this.#failure;
     // Any other error of the rule's own calls has become a part of its verdict.
     this.#failure = earlierFailure;
-    return verdict;
+    return getVerdict();
   }
 
   /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities in the cache. */
@@ -162,11 +165,11 @@ export class NestedCalls implements MethodRunner, RuleRunner {
       checkEntityKey(target.machine, key);
       assertReachesEntity(this.#frame, bound.machine, key);
       const { calls, codec } = this.#group;
-      const copies = [key, ...args.map((arg) => copyValue(codec, arg))];
-      const values = checkArguments(operation, bound.types, copies, where);
+      const copyArguments = (): readonly unknown[] =>
+        checkArguments(operation, bound.types, [key, ...args.map((arg) => copyValue(codec, arg))], where);
       // Within another call, this only notes the machine, whose code a fault must discard.
       return calls.runLocal({ machine: bound.machine, method: where }, () =>
-        this.#invoke(bound, key, values, target.isGuarded),
+        this.#invoke(bound, key, copyArguments, target.isGuarded),
       );
     });
   }
@@ -229,19 +232,25 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
-  #invoke(bound: BoundOperation, key: string, args: readonly unknown[], isGuarded: boolean): unknown {
-    const { codec } = this.#group;
+  #invoke(
+    bound: BoundOperation,
+    key: string,
+    copyArguments: () => readonly unknown[],
+    isGuarded: boolean,
+  ): unknown {
+    const args = copyArguments();
     const { operation } = bound;
     const isCommand = operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
     const machine = known?.command.machine ?? this.#wake(bound, key);
     if (isGuarded) this.#checkAccess({ machine, key, method: operation, nested: operation });
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
-    const run = (self: RegisteredMachine): unknown =>
-      this.runMethod(() => copyValue(codec, bound.invoke(self, args)));
+    // A query may change its arguments, and then run again.
+    const unused = [args];
+    const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? copyArguments());
     try {
       return runInRealm(findRealm(machine.instance), getSources(), () =>
-        isCommand ? this.#runCommand(change!, run) : this.#runQuery(machine, bound, run),
+        isCommand ? this.#runCommand(change!, invoke) : this.#runQuery(machine, bound.where, invoke),
       );
     } catch (thrown) {
       change?.fields.log?.noteError(thrown);
@@ -291,42 +300,41 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     return frame !== undefined;
   }
 
-  #runCommand({ command, participant }: Change, run: (self: RegisteredMachine) => unknown): unknown {
+  #runCommand({ command, participant }: Change, invoke: (self: StateMachine) => unknown): unknown {
     const { machine } = command;
     setRunning(machine.instance, command);
-    const result = this.#enter('command', machine, run);
+    const result = this.#enter('command', machine, () =>
+      this.runMethod(() => copyValue(this.#group.codec, invoke(machine.instance))),
+    );
     setRunning(machine.instance, undefined);
     participant.inspect?.(command);
     return result;
   }
 
-  #runQuery(
-    machine: RegisteredMachine,
-    bound: BoundOperation,
-    run: (self: RegisteredMachine) => unknown,
-  ): unknown {
-    const { caller = new QueryCaller(this.#root.principal), isLogged } = this.#root;
-    const query = (): unknown => caller.run(() => this.#enter('query', machine, run));
-    // Only some nodes verify queries, so the verifier must not decide on a command.
-    const verifier = isLogged ? undefined : this.#group.features.queryVerifier;
-    return verifier ? verifier.run(machine, bound.operation, query) : query();
+  #runQuery(machine: RegisteredMachine, where: string, invoke: (self: StateMachine) => unknown): unknown {
+    const { caller = new QueryCaller(this.#root.principal) } = this.#root;
+    const query: InstanceReader<unknown> = (self, run) =>
+      this.runMethod(() => copyValue(this.#group.codec, run.unwrapResult(invoke(self))));
+    return caller.run(() => this.#enter('query', machine, () => this.#read(machine, where, query)));
   }
 
-  /** Runs code of an instance in a new frame, with its tables and with the reads of a live query. */
+  #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
+    return readInstance(machine, where, this.#group.live.observe(machine), read);
+  }
+
+  /** Runs code of an instance in a new frame, with its tables. */
   #enter<Result>(
     kind: Frame['kind'],
     machine: RegisteredMachine,
-    work: (self: RegisteredMachine) => Result,
+    work: () => Result,
     partition?: string,
   ): Result {
-    const { live, tables } = this.#group;
     const outer = this.#frame;
-    const self = live.observeEntity(machine);
-    const open = this.#findChange(machine, machine.key)?.command.tables ?? tables.open(machine);
+    const open = this.#findChange(machine, machine.key)?.command.tables ?? this.#group.tables.open(machine);
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
     this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, partition };
     try {
-      return open ? open.run(machine.instance, () => work(self)) : work(self);
+      return open ? open.run(machine.instance, work) : work();
     } finally {
       this.#frame = outer;
     }

@@ -5,7 +5,7 @@
 import { rethrowFault } from '../../../base/index.js';
 import type { Digest } from '../../state/digest.js';
 import { adoptState } from '../../state/machine-state.js';
-import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
+import { Checkpoint, type WriteObserver } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
 import { digestFields } from '../../state/value-digest.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -23,7 +23,7 @@ export interface ChangeObservers {
   /** Set if a user pays for the fields. It may refuse the command. */
   readonly meter?: CommandMeter | undefined;
   /** Set in place of the meter, if the command will be undone. */
-  readonly rehearsal?: AccessObserver;
+  readonly rehearsal?: WriteObserver;
 }
 
 /** The fields of one instance during one attempt. The methods are in the order of their calls. */
@@ -125,13 +125,12 @@ export class CheckpointedFields implements ProtectedFields {
 
 /** Passes the changes of a command to both observers. */
 function combineObservers(
-  one: AccessObserver | undefined,
-  other: AccessObserver | undefined,
-): AccessObserver | undefined {
+  one: WriteObserver | undefined,
+  other: WriteObserver | undefined,
+): WriteObserver | undefined {
   if (!one || !other) return one ?? other;
   const observers = [one, other];
   return {
-    read() {},
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
     replace: (removed, added) => observers.forEach((observer) => observer.replace?.(removed, added)),
     expose: (value) => observers.forEach((observer) => observer.expose(value)),

@@ -1,4 +1,10 @@
-import type { CheckAccess, Principal } from '../../../base/index.js';
+import {
+  type CheckAccess,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  type Principal,
+  readUserValue,
+} from '../../../base/index.js';
 import {
   type Call,
   type IndexRange,
@@ -6,7 +12,6 @@ import {
   isIndex,
   isReservedMachine,
   LIST_KEYS,
-  type Operation,
   type Outcome,
   type PartPage,
 } from '../../../protocol/index.js';
@@ -20,11 +25,13 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features, RuleRunner } from '../registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
+import { type InstanceReader, readInstance } from '../execution/read-instance.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from '../execution/live-queries.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import type { UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../state/bugs.js';
+import { findLineOfWrite } from '../../state/read-only/read-only-run.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { createQuerySources } from '../../realm/sources.js';
 
@@ -39,6 +46,17 @@ export interface QueryRunnerOptions {
   readonly tables: TableStores;
   readonly rows: GroupRows;
   readonly nesting: NestingGroup;
+}
+
+/** An admitted call of a `@qry` method. */
+interface Query {
+  readonly bound: BoundOperation;
+  /** `undefined` for a single machine. */
+  readonly key: string | undefined;
+  /** Returns new objects for each run, because a query may change its arguments. */
+  readonly readArguments: () => readonly unknown[];
+  readonly principal: Principal | undefined;
+  readonly caller: QueryCaller;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -64,12 +82,16 @@ export class QueryRunner {
     const { instances, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
     if (isIndex(operation)) return codec.encode(this.#openIndex(bound, args, principal)());
-    // A query may change its arguments, so a second try decodes its own.
     const unused = [args];
+    const readArguments = (): readonly unknown[] => unused.pop() ?? bound.readNew(parsed);
     const key = instances.keys && String(args[0]);
-    return calls.runLocal(describeCommand(bound, key, parsed, { principal }), () =>
-      this.#runMethod(bound, unused.pop() ?? bound.readNew(parsed), principal),
-    );
+    try {
+      return calls.runLocal(describeCommand(bound, key, parsed, { principal }), () =>
+        this.#runMeasured({ bound, key, readArguments, principal, caller: new QueryCaller(principal) }),
+      );
+    } catch (thrown) {
+      throw addLineOfWrite(thrown);
+    }
   }
 
   /**
@@ -94,7 +116,8 @@ export class QueryRunner {
           features.guard?.check({ machine, key, method: operation }, rules),
         );
       }
-      return this.#runMethod(bound, bound.readNew(args), principal);
+      const readArguments = (): readonly unknown[] => bound.readNew(args);
+      return this.#runMeasured({ bound, key, readArguments, principal, caller: new QueryCaller(principal) });
     });
   }
 
@@ -139,20 +162,14 @@ export class QueryRunner {
     return () => index.readPages(range)[0]!;
   }
 
-  #runMethod(bound: BoundOperation, args: readonly unknown[], principal: Principal | undefined): Uint8Array {
-    const { instances, observer, operation } = bound;
-    const machine = instances.read(args[0]);
+  #runMeasured(query: Query): Uint8Array {
+    const { observer } = query.bound;
+    const machine = query.bound.instances.read(query.key);
     let result: Uint8Array | undefined;
     observer?.started();
     try {
-      const caller = new QueryCaller(principal);
-      result = this.#verify({ machine, isLogged: false, principal, caller }, operation, (nested) =>
-        caller.run(() => nested.runMethod(() => bound.call(machine, args))),
-      );
+      result = this.#runMethod(machine, query);
       return result;
-    } catch (thrown) {
-      // The data of the error may have getters, which must run within the limits.
-      throw detachError(this.#options.codec, thrown);
     } finally {
       observer?.ended(!result);
     }
@@ -190,55 +207,62 @@ export class QueryRunner {
     onChange: () => void,
   ): WatchedResult {
     const { calls, codec, live } = this.#options;
-    const { instances, operation } = bound;
+    const { instances } = bound;
     const { args, caller } = call;
     const machine = instances.read(instances.keys && bound.read(args)[0]);
-    const query = (self: RegisteredMachine, nested: NestedCalls): Uint8Array => {
-      try {
-        return caller.run(() => nested.runMethod(() => bound.run(self, args)));
-      } catch (thrown) {
-        // The data of the error counts as read.
-        throw detachError(codec, thrown);
-      }
-    };
-    return live.watch(machine, call, onChange, (reads) =>
-      calls.runLocal(describeCommand(bound, machine.key, args, { principal }), () => {
+    const { key } = machine;
+    const query = { bound, key, readArguments: () => bound.read(args), principal, caller };
+    return live.watch(machine, call, onChange, () =>
+      calls.runLocal(describeCommand(bound, key, args, { principal }), () => {
         try {
           // After an interrupted try, an entity has another instance.
-          const current = instances.read(machine.key);
-          const root = { machine: current, isLogged: false, principal, caller };
-          return toKeptOutcome(
-            this.#verify(root, operation, (nested) => reads.run(current, (self) => query(self, nested))),
-          );
+          return toKeptOutcome(this.#runMethod(instances.read(key), query));
         } catch (thrown) {
           // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
           if (isBuilding(thrown)) throw thrown;
-          return toErrorOutcome(codec, thrown);
+          return toErrorOutcome(codec, addLineOfWrite(thrown));
         }
       }),
     );
   }
 
-  #verify(root: Root, operation: Operation, query: (nested: NestedCalls) => Uint8Array): Uint8Array {
-    const { features, nesting, tables } = this.#options;
-    const { queryVerifier } = features;
-    const { machine } = root;
-    const nested = new NestedCalls(nesting, root);
+  #runMethod(machine: RegisteredMachine, { bound, caller, principal, readArguments }: Query): Uint8Array {
+    const { codec, live, nesting, rows, tables } = this.#options;
+    const nested = new NestedCalls(nesting, { machine, isLogged: false, principal, caller });
+    const call: InstanceReader<Uint8Array> = (self, run) => {
+      try {
+        return nested.runMethod(() => {
+          const result = bound.invoke(self, readArguments());
+          if (typeof result !== 'object') return codec.encode(result);
+          return readUserValue(() => codec.encode(run.unwrapResult(result)));
+        });
+      } catch (thrown) {
+        // The data of the error counts as read, and its getters must run within the limits.
+        throw detachError(codec, thrown);
+      }
+    };
+    const read = (): Uint8Array => readInstance(machine, bound.where, live.observe(machine), call);
     try {
-      const read = (): Uint8Array =>
-        runInRealm(findRealm(machine.instance), createQuerySources(nesting.time, nested), () =>
-          tables.read(machine, () => query(nested)),
-        );
-      return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
+      return runInRealm(findRealm(machine.instance), createQuerySources(nesting.time, nested), () =>
+        tables.read(machine, () => caller.run(read)),
+      );
     } catch (thrown) {
-      reportBug(machine, operation.name, thrown);
+      reportBug(machine, bound.operation.name, thrown);
       throw thrown;
     } finally {
       nested.close();
       // The query may have caught the error.
-      this.#options.rows.assertReadable();
+      rows.assertReadable();
     }
   }
+}
+
+/** The error of a client's query is not replicated, so it can name the line of a refused write. */
+function addLineOfWrite(thrown: unknown): unknown {
+  const line = findLineOfWrite(thrown);
+  if (line === undefined) return thrown;
+  const { cause, code, data } = DecoraftError.from(thrown);
+  return new DecoraftError(code, `${getErrorMessageWithoutCode(thrown)} (at ${line})`, { cause, data });
 }
 
 /** Copies the result, because the codec's buffer is much larger. */

@@ -45,7 +45,7 @@ import { findRealm, runInRealm } from '../../realm/realm.js';
 import { createFixedSources } from '../../realm/sources.js';
 import { reportBug } from '../../state/bugs.js';
 import { hasRestarted, restartIfInterrupted } from '../../state/interruptions.js';
-import type { AccessObserver } from '../../state/object-graph.js';
+import type { WriteObserver } from '../../state/object-graph.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { isHook } from '../common/delivery.js';
 import type { CommandPosition } from '../common/position.js';
@@ -192,7 +192,7 @@ export class Transaction implements VerifiedTransaction {
    * @returns `undefined` if the undo log cannot record the method.
    * @throws What the access rule or the method throws.
    */
-  rehearse<Result>(observer: AccessObserver, rehearsal: Rehearsal<Result>): Result | undefined {
+  rehearse<Result>(observer: WriteObserver, rehearsal: Rehearsal<Result>): Result | undefined {
     const { machine } = this;
     // A snapshot that is being written may still read this state, so it must observe these writes too.
     const fields = new LoggedFields(machine, {

@@ -2,10 +2,10 @@
  * Finds the live queries that a command may have changed. Local to one node, and never part of the replicated
  * state.
  *
- * The proxies of the undo log report the reads of a query and the writes of a command, as pairs of an object
- * and a key. Objects count by identity, so the path to them does not matter. If the undo log cannot run, a
- * query counts as reading the whole machine, and a command as writing all of it, unless they name
- * their keys. Rows count by the intervals that a query has read.
+ * Read-only views report the reads of a query, and the undo log the writes of a command, as pairs of an object and a
+ * key. Objects count by identity, so the path to them does not matter. A command that the undo log cannot record
+ * counts as writing the whole machine. A machine without rollback has neither, and may name its keys instead. Rows
+ * count by the intervals that a query has read.
  *
  * The objects of an entity change with each sleep. So its reads and writes are pairs of its key and the name of a
  * field. Two fields may share an object, so a change within any object counts for all fields that hold objects.
@@ -16,11 +16,17 @@ import { areEqualBytes, getBytes, type RowKey, type RowRange } from '../../../ba
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
 import { getRangeThrough, Intervals, type MachineRows } from '../../../rows/index.js';
 import type { QueryCaller } from '../../api/query-context.js';
-import { type AccessObserver, ALL_KEYS, isReference, type Properties } from '../../state/object-graph.js';
-import { hasPrivateMethods } from '../../state/private-fields.js';
-import { UndoLog } from '../../state/undo-log.js';
-import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
-import { restartIfInterrupted } from '../../state/interruptions.js';
+import {
+  ALL_KEYS,
+  getParts,
+  isReference,
+  type Properties,
+  type WriteObserver,
+} from '../../state/object-graph.js';
+import type { ReadObserver } from '../../state/read-only/views.js';
+import type { UndoLog } from '../../state/undo-log.js';
+import type { InstanceObserver } from './read-instance.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
 const MAX_READS = 10_000;
@@ -36,8 +42,8 @@ const OBJECTS = Symbol('objects');
 /** An object of a single machine, or the key of an entity. */
 type Target = object | string;
 
-/** Set while a query or command runs whose reads or writes the undo log cannot see. */
-let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
+/** Set while a query or command of a machine without rollback runs. */
+let keyObserver: Partial<ReadObserver & WriteObserver> | undefined;
 
 /** The reads of one run of a query, by machine. */
 type Reads = Map<MachineId, ReadSet>;
@@ -74,7 +80,7 @@ export interface WatchedRows extends Pick<MachineRows, 'find' | 'replace' | 'sca
  * reads.
  */
 export function dependOnKey(key: string): void {
-  keyObserver?.read(KEYS, key);
+  keyObserver?.read?.(KEYS, key);
 }
 
 /**
@@ -84,7 +90,7 @@ export function dependOnKey(key: string): void {
  * @param key By default, all keys.
  */
 export function invalidateKey(key?: string): void {
-  keyObserver?.write(KEYS, key ?? ALL_KEYS);
+  keyObserver?.write?.(KEYS, key ?? ALL_KEYS);
 }
 
 function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): Result {
@@ -111,89 +117,60 @@ export function areEqualOutcomes(one: Outcome, other: Outcome): boolean {
   return other.kind === 'error' && one.message === other.message && areEqualBytes(one.data, other.data);
 }
 
-const acceptsProxyByClass = new WeakMap<object, boolean>();
-
-/** Whether the methods of a machine accept a proxy as `this`. `#` methods do not. */
-function acceptsProxy(instance: RegisteredMachine['instance']): boolean {
-  const type = instance.constructor;
-  if (!acceptsProxyByClass.has(type)) acceptsProxyByClass.set(type, !hasPrivateMethods(instance));
-  return acceptsProxyByClass.get(type)!;
-}
-
 /** The reads of one run of a query within one machine. */
-export class ReadSet implements AccessObserver {
+class ReadSet implements ReadObserver {
   readonly keys = new Map<Target, Set<unknown>>();
   readonly ranges: RowRange[] = [];
+  /** Does not count the reads of entities, whose number has its own limit. */
   #count = 0;
-  #log: UndoLog | undefined;
 
-  /** Runs a query, and runs it again without proxies if they have failed. */
-  run<Result>(machine: RegisteredMachine, query: (self: RegisteredMachine) => Result): Result {
-    if (machine.key !== undefined) return query(this.observeEntity(machine, machine.key));
-    if (!machine.isTransactional) {
-      try {
-        return observeKeys(this, () => query(machine));
-      } finally {
-        if (this.keys.size === 0) this.read(WHOLE_MACHINE, ALL_KEYS);
-      }
-    }
-    const log = (this.#log = new UndoLog(machine, this));
-    try {
-      return log.run(() => query(this.#observeFields(machine, log)));
-    } catch (thrown) {
-      if (!log.isAborted) throw thrown;
-    } finally {
-      this.#log = undefined;
-    }
-    restartIfInterrupted();
-    this.keys.clear();
-    this.read(WHOLE_MACHINE, ALL_KEYS);
-    return query(machine);
+  observeMachine(instance: object): InstanceObserver {
+    return { readField: (name) => this.read(instance, name), objects: this };
   }
 
-  /** Returns an entity whose fields report their reads. */
-  observeEntity(machine: RegisteredMachine, key: string): RegisteredMachine {
-    const { instance, tables } = machine;
-    const readAll = (): void => this.read(key, ALL_KEYS);
-    this.read(key, EXISTENCE);
-    if (!acceptsProxy(instance)) {
-      readAll();
-      return machine;
-    }
-    const proxy = new Proxy(instance, {
-      get: (target, name, receiver): unknown => {
-        const value: unknown = Reflect.get(target, name, receiver);
-        const isMethod = typeof value === 'function';
-        if (isMethod || name === 'key' || tables.includes(name as string)) return value;
-        this.read(key, name);
-        if (isReference(value)) this.read(key, OBJECTS);
-        return value;
+  observeEntity(key: string): InstanceObserver {
+    this.add(key, EXISTENCE);
+    return {
+      readField: (name, value) => {
+        if (name !== 'key') this.add(key, name);
+        if (isReference(value)) this.add(key, OBJECTS);
       },
-      has: (target, name) => {
-        this.read(key, name);
-        return name in target;
-      },
-      ownKeys: (target) => {
-        readAll();
-        return Reflect.ownKeys(target);
-      },
-      getOwnPropertyDescriptor: (target, name) => {
-        readAll();
-        return Reflect.getOwnPropertyDescriptor(target, name);
-      },
-    });
-    return copyMachine(machine, { instance: proxy });
+    };
   }
 
-  read(target: Target, property: unknown): void {
+  /** Runs a query of a machine without rollback. */
+  collectKeys<Result>(query: () => Result): Result {
+    const result = observeKeys(this, query);
+    if (this.keys.size === 0) this.add(WHOLE_MACHINE, ALL_KEYS);
+    return result;
+  }
+
+  read(target: object, property: unknown): void {
+    if (this.#count > MAX_READS) return;
     // A change of an array may move all of its elements.
     const key = Array.isArray(target) ? ALL_KEYS : property;
-    let keys = this.keys.get(target);
-    if (!keys) this.keys.set(target, (keys = new Set()));
-    if (keys.has(ALL_KEYS) || keys.has(key)) return;
+    if (this.add(getContentOwner(target), key)) this.#count += 1;
+    if (this.#count <= MAX_READS) return;
+    this.keys.clear();
+    this.add(WHOLE_MACHINE, ALL_KEYS);
+  }
+
+  readDeeply(roots: readonly object[]): void {
+    const objects = new Set(roots);
+    for (const object of objects) {
+      this.read(object, ALL_KEYS);
+      if (this.#count > MAX_READS) return;
+      for (const part of getParts(object)) if (isReference(part)) objects.add(part);
+    }
+  }
+
+  /** Returns whether the read is new. */
+  add(target: Target, key: unknown): boolean {
+    const keys = this.keys.get(target) ?? new Set();
+    if (keys.has(ALL_KEYS) || keys.has(key)) return false;
     if (key === ALL_KEYS) keys.clear();
-    keys.add(key);
-    if (++this.#count > MAX_READS) this.#log?.abort();
+    this.keys.set(target, keys.add(key));
+    return true;
   }
 
   /** Beyond the limit, the last range grows to cover all further ones. */
@@ -201,46 +178,14 @@ export class ReadSet implements AccessObserver {
     const last = this.ranges.length < MAX_READS ? { from, to } : this.ranges.pop()!;
     this.ranges.push({ from: from < last.from ? from : last.from, to: to > last.to ? to : last.to });
   }
-
-  write(): void {
-    this.#log?.abort();
-  }
-
-  expose(value: object): void {
-    this.read(getContentOwner(value), ALL_KEYS);
-  }
-
-  #observeFields(machine: RegisteredMachine, log: UndoLog): RegisteredMachine {
-    const { instance } = machine;
-    if (!acceptsProxy(instance)) {
-      this.read(instance, ALL_KEYS);
-      return machine;
-    }
-    const abort = (): never => log.abort();
-    const proxy = new Proxy(instance, {
-      get: (target, key, receiver): unknown => {
-        const value: unknown = Reflect.get(target, key, receiver);
-        if (typeof value !== 'function' || Object.hasOwn(target, key)) this.read(target, key);
-        return value;
-      },
-      has: abort,
-      ownKeys: abort,
-      getOwnPropertyDescriptor: abort,
-      set: abort,
-      deleteProperty: abort,
-    });
-    return { ...machine, instance: proxy };
-  }
 }
 
 /** The writes of one command, including those that were rolled back. */
-export class WriteSet implements AccessObserver {
+export class WriteSet implements WriteObserver {
   /** Whether the undo log has seen all writes. */
   isComplete = false;
   readonly #writes: (readonly [object, unknown])[] = [];
   readonly #exposed: (readonly [object, Uint8Array])[] = [];
-
-  read(): void {}
 
   write(target: object, key: unknown): void {
     this.#writes.push([target, key]);
@@ -323,7 +268,7 @@ class MachineReaders {
     const writes = new WriteSet();
     // After a reload, the results are still right, but they watch objects that no command writes any more.
     if (this.#instance && this.#instance !== instance) this.invalidateAll();
-    // Queries may have assigned fields since the last command.
+    // Fields that the group has not activated yet are reset between commands.
     this.#compareFields(instance);
     try {
       return machine.isTransactional ? command(writes) : observeKeys(writes, () => command(writes));
@@ -356,7 +301,8 @@ class MachineReaders {
     const before = this.#fields;
     if (!before) return;
     const now: Properties = (this.#fields = { ...instance });
-    for (const name in now) if (!Object.is(before[name], now[name])) this.#invalidateReaders(instance, name);
+    for (const name in now)
+      if (!(name in before) || !Object.is(before[name], now[name])) this.#invalidateReaders(instance, name);
     for (const name in before) if (!(name in now)) this.#invalidateReaders(instance, name);
   }
 
@@ -395,7 +341,7 @@ export class LiveResults {
     machine: RegisteredMachine,
     call: Call & { readonly caller: QueryCaller },
     onChange: () => void,
-    run: (reads: ReadSet) => Outcome,
+    run: () => Outcome,
   ): WatchedResult {
     const sharedId = `${machine.id}:${call.operation}:${call.args.join()}`;
     const getOwnId = (): string => sharedId + JSON.stringify(call.caller.principal);
@@ -403,7 +349,7 @@ export class LiveResults {
     if (!known) {
       const own = new ReadSet();
       const reads: Reads = new Map([[machine.id, own]]);
-      const outcome = collectReads(reads, () => run(own));
+      const outcome = collectReads(reads, machine.isTransactional ? run : () => own.collectKeys(run));
       const id = call.caller.wasRead ? getOwnId() : sharedId;
       const entry = this.#add(reads);
       known = { entry, result: { outcome, readCount: entry.readCount, unwatch: entry.unwatch } };
@@ -440,13 +386,14 @@ export class LiveResults {
 
   /** Makes a running live query run again when an entity is created or removed. */
   dependOnEntity(machine: MachineId, key: string): void {
-    findReads(machine)?.read(key, EXISTENCE);
+    findReads(machine)?.add(key, EXISTENCE);
   }
 
-  /** If a live query is running, returns an entity whose fields report their reads to it. */
-  observeEntity(machine: RegisteredMachine): RegisteredMachine {
-    if (machine.key === undefined) return machine;
-    return findReads(machine.id)?.observeEntity(machine, machine.key) ?? machine;
+  /** If a live query is running, returns the receiver of its reads of an instance. */
+  observe({ entityOptions, id, instance, key }: RegisteredMachine): InstanceObserver | undefined {
+    if (key !== undefined) return findReads(id)?.observeEntity(key);
+    // The template of a class of entities never changes.
+    return entityOptions ? undefined : findReads(id)?.observeMachine(instance);
   }
 
   /** Returns the rows of a machine such that a write invalidates the results that have read its key. */

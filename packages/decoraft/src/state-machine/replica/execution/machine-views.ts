@@ -1,6 +1,6 @@
 import type { MachineId } from '../../../protocol/index.js';
 import { openMachineState } from '../../state/machine-state.js';
-import type { AccessObserver } from '../../state/object-graph.js';
+import type { WriteObserver } from '../../state/object-graph.js';
 import type { StateSource } from '../../state/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { findShallowCollections } from '../machines/without-rollback.js';
@@ -17,7 +17,7 @@ export interface MachineView {
 }
 
 /** Keeps the open views of one machine unchanged while a transaction runs. */
-export interface CopyOnWrite extends AccessObserver {
+export interface CopyOnWrite extends WriteObserver {
   /** Must be called before changes that the observer does not see. */
   settle(): void;
 }
@@ -79,7 +79,7 @@ export class MachineViews {
     const preserve = (value: object): void => {
       for (const { source } of views) source.preserve(value);
     };
-    return { read() {}, write: preserve, expose: preserve, settle: () => this.settle(machine) };
+    return { write: preserve, expose: preserve, settle: () => this.settle(machine) };
   }
 
   /** Makes the views of a machine independent of it, so that it may change in any way. */

@@ -42,7 +42,7 @@ const MAX_SKIPPED = 4_000;
 /** The memory of a decoded item, without its texts and bytes. */
 const ITEM_BYTES = 480;
 
-/** No code of the user receives an item, so all pages can share it. */
+/** All pages share an item. The user's code only receives the copy that `mergePages` makes. */
 const ITEMS: RowDecoder<PartItem> = {
   decode: ({ key, value }) => toItem(key, value.slice()),
   weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,

@@ -2,11 +2,11 @@ import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } fr
 import { getPartition } from '../../../protocol/index.js';
 import { encodeKey, encodePrefix } from '../../../rows/index.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
+import { readInstance } from '../execution/read-instance.js';
 import { getMachineMember } from '../registry/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import { copyGraph, getKind, isReference } from '../../state/object-graph.js';
 import { encodeKeys } from '../../state/index-keys.js';
-import { UndoLog } from '../../state/undo-log.js';
+import { WriteRefused } from '../../state/read-only/read-only-run.js';
 import type { StoredEntry } from '../common/stored-entries.js';
 import { reportBug } from '../../state/bugs.js';
 import { findRealm, runPure } from '../../realm/realm.js';
@@ -27,17 +27,17 @@ export function runIndexMethod(
 ): readonly Entry[] {
   const where = `the index ${entity.name}.${name}`;
   const method = getMachineMember(entity, name) as IndexMethod;
-  const read = () => forbidContext(where, () => encodeEntries(method.call(entity.instance), core));
-  const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
+  const read = (): readonly Entry[] =>
+    readInstance(entity, where, undefined, (self, run) =>
+      forbidContext(where, () => encodeEntries(run.unwrapResult(method.call(self)), core)),
+    );
   try {
-    const entries = runPure(findRealm(entity.instance), () => log.inspect(read));
+    const entries = runPure(findRealm(entity.instance), read);
     if (isLocal && entries !== LEFT_OUT) assertInPartition(entries, getPartition(entity.key!, true));
     return entries;
   } catch (cause) {
     reportBug(entity, name, cause);
-    const problem = log.isAborted
-      ? 'it changes the state, or passes it to native code; work on a copy, as toSorted() does'
-      : getErrorMessageWithoutCode(cause);
+    const problem = getErrorMessageWithoutCode(cause instanceof WriteRefused ? cause.cause : cause);
     const message = `${where} has failed: ${problem}`;
     throw new DecoraftError('CommandRejected', message, { cause, data: { message } });
   }
@@ -60,7 +60,7 @@ function encodeEntries(
   const place = 'its key is invalid';
   const hasSeveral = entry.key === undefined && entry.keys !== undefined;
   const keys = hasSeveral ? encodeKeys(entry.keys, place, maxKeys) : [encodeKey(entry.key, place, 'index')];
-  const encoded = codec.encode(withoutProxies(entry.value));
+  const encoded = codec.encode(entry.value);
   if (encoded.length > maxValueBytes)
     throw new RangeError(
       `its value takes ${encoded.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
@@ -68,11 +68,4 @@ function encodeEntries(
   // A copy, because the codec's buffer is much larger.
   const value = new Uint8Array(encoded);
   return keys.length > 0 ? keys.map((key) => ({ key, value })) : LEFT_OUT;
-}
-
-/** The codec cannot read the proxy of a Map or Set. Most values are flat objects, which need no copy. */
-function withoutProxies(value: unknown): unknown {
-  const isFlat =
-    !isReference(value) || (getKind(value) === 'plain' && !Object.values(value).some(isReference));
-  return isFlat ? value : copyGraph(value);
 }

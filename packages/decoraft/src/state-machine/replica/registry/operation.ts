@@ -20,7 +20,7 @@ import {
   readCall,
   readContractHash,
 } from '../../../protocol/index.js';
-import type { ValueCodec } from '../../api/machine.js';
+import type { StateMachine, ValueCodec } from '../../api/machine.js';
 import { UniqueViolation } from '../../state/index-keys.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from './instances.js';
@@ -238,13 +238,13 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
   call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
-    const result = this.invoke(self, args);
+    const result = this.invoke(self.instance, args);
     if (typeof result !== 'object') return this.#codec.encode(result);
     return readUserValue(() => this.#codec.encode(result));
   }
 
   /** Like {@link call}, but returns the result itself, which may be a part of the state. */
-  invoke(self: RegisteredMachine, args: readonly unknown[]): unknown {
+  invoke(self: StateMachine, args: readonly unknown[]): unknown {
     if (args.length > MAX_ARGUMENTS) {
       const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
       throw new DecoraftError('InvalidArgument', message);
@@ -264,7 +264,7 @@ export function callHook(
   args: readonly unknown[],
 ): unknown {
   const where = `${self.name}.${name}`;
-  const result = callMethod(self, name, args, where);
+  const result = callMethod(self.instance, name, args, where);
   if (isThenable(result)) throw createPromiseError(where, 'it');
   return result;
 }
@@ -281,10 +281,10 @@ type Method = (...args: readonly unknown[]) => unknown;
  *
  * @throws DecoraftError `CommandRejected`; `AlreadyExists` if it has violated a unique index of a table.
  */
-function callMethod(self: RegisteredMachine, name: string, args: readonly unknown[], where: string): unknown {
+function callMethod(self: StateMachine, name: string, args: readonly unknown[], where: string): unknown {
   try {
-    const method = getMachineMember(self, name) as Method;
-    return forbidContext(where, () => method.apply(self.instance, args as unknown[]));
+    const method = Reflect.get(self, name) as Method;
+    return forbidContext(where, () => method.apply(self, args as unknown[]));
   } catch (thrown) {
     if (thrown === ABORTED || thrown instanceof UniqueViolation) throw thrown;
     throw toRejection(thrown, where);

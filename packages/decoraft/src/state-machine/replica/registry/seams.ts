@@ -27,7 +27,7 @@ import type { Section } from '../common/sections.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { DebtHolding } from '../execution/debts.js';
 import type { Holding } from '../common/shortage.js';
-import type { AccessObserver } from '../../state/object-graph.js';
+import type { WriteObserver } from '../../state/object-graph.js';
 import type { UndoLog } from '../../state/undo-log.js';
 
 /**
@@ -51,7 +51,6 @@ export interface Feature {
   /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
   readonly openMeter?: (transaction: BegunTransaction) => CommandMeter | undefined;
   readonly commandVerifier?: CommandVerifier | undefined;
-  readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
   readonly nextDueMs?: number;
   /**
@@ -244,7 +243,7 @@ export type BegunTransaction = Pick<RunningCommand, 'invocation' | 'machine' | '
 
 /** Charges the data that one command adds. */
 export interface CommandMeter {
-  readonly observer: AccessObserver | undefined;
+  readonly observer: WriteObserver | undefined;
   /** Whether the command must run without an undo log. */
   readonly needsCheckpoint: boolean;
   /** Called before a run without an undo log. */
@@ -270,12 +269,6 @@ export interface CommandVerifier {
   run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void;
 }
 
-/** Looks for mistakes in queries, on this node only. */
-export interface QueryVerifier {
-  /** Returns or throws what `query` does, unless it finds a mistake. */
-  run<Result>(machine: RegisteredMachine, operation: Pick<Operation, 'name'>, query: () => Result): Result;
-}
-
 /** The features of a replica, indexed by seam, so that a command visits none that it does not need. */
 export class Features {
   readonly all: Feature[] = [];
@@ -288,11 +281,9 @@ export class Features {
   openMeter: Feature['openMeter'];
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
-  queryVerifier: QueryVerifier | undefined;
 
   add(feature: Feature): void {
-    const { calls, commandVerifier, entries, events, holder, ownership, pausedMachines, queryVerifier } =
-      feature;
+    const { calls, commandVerifier, entries, events, holder, ownership, pausedMachines } = feature;
     this.all.push(feature);
     Object.assign(this.entries, entries);
     if (calls) this.calls.set(calls.machine, calls);
@@ -303,7 +294,6 @@ export class Features {
     this.openMeter ??= feature.openMeter;
     this.guard ??= feature.guard;
     this.commandVerifier ??= commandVerifier;
-    this.queryVerifier ??= queryVerifier;
   }
 
   settingsChanged(): void {

@@ -3,7 +3,7 @@ import { DecoraftError, type OrderedKey, type RowKey, type RowRange } from '../.
 import { decodeKey, encodeKey, type KeySpace, type MachineRow, mayBeShortened } from '../../../rows/index.js';
 import type { AnyIndex } from '../../api/table.js';
 import { encodeCountedPrefix } from '../../state/index-keys.js';
-import { callPure, getConstraints, listIndexKeys } from '../../state/table-fields.js';
+import { getConstraints, listIndexKeys } from '../../state/table-fields.js';
 import { ENTRIES, VALUES } from './layout.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
@@ -119,9 +119,7 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
     const value = this.rows.readValue(content);
     if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
     // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
-    const indexKeys = callPure(this.rows.field.realm, this.place, () =>
-      listIndexKeys(this.#index, value, key),
-    );
+    const indexKeys = listIndexKeys(this.#index, { key, value }, this.rows.field.realm, this.place);
     const indexKey = indexKeys.find((each) => position.startsWith(encodeKey(each, this.place, 'index')));
     return { indexKey: indexKey ?? storedIndexKey, key, value };
   }

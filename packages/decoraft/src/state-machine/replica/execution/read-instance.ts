@@ -1,0 +1,204 @@
+/** Gives queries, access rules and indexes a view of their instance: see `state/read-only/read-only-run.ts`. */
+import { type OrderedKey, runUserCode } from '../../../base/index.js';
+import { isEvent, type Notifier } from '../../api/event.js';
+import { constructOn, type StateMachine } from '../../api/machine.js';
+import { type AnyTable, TableField } from '../../api/table.js';
+import { findRealm, runPure } from '../../realm/realm.js';
+import { ALL_KEYS, type Properties } from '../../state/object-graph.js';
+import { hasPrivateMethods } from '../../state/private-fields.js';
+import { type ReadOnlyRun, runReadOnly } from '../../state/read-only/read-only-run.js';
+import type { ReadObserver } from '../../state/read-only/views.js';
+import { constructLike } from '../machines/definition.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+
+/** Receives the reads of one instance. */
+export interface InstanceObserver {
+  /** @param name `ALL_KEYS` for the list of the fields. */
+  readField(name: string | symbol, value?: unknown): void;
+  /** Without it, a read of a field stands for all that the field contains. */
+  readonly objects?: ReadObserver;
+}
+
+/** Passes `self` to the user's code, and encodes or copies the result. */
+export type InstanceReader<Result> = (self: StateMachine, run: ResultUnwrapper) => Result;
+
+type ResultUnwrapper = Pick<ReadOnlyRun, 'unwrapResult'>;
+
+const WITHOUT_VIEWS: ResultUnwrapper = { unwrapResult: (result) => result };
+
+/**
+ * Calls `read` with a view of the instance, perhaps several times. Throws like `runReadOnly`.
+ *
+ * @param where Names the code in errors.
+ */
+export function readInstance<Result>(
+  machine: RegisteredMachine,
+  where: string,
+  observer: InstanceObserver | undefined,
+  read: InstanceReader<Result>,
+): Result {
+  const { instance, isTransactional } = machine;
+  // A machine without rollback has only code of Decoraft.
+  if (!isTransactional) return read(instance, WITHOUT_VIEWS);
+  return runReadOnly({ where, observer: observer?.objects }, (run) => {
+    const view = new InstanceView(instance, run, observer);
+    try {
+      return hasPrivateMethods(instance)
+        ? withConstructedProxy(machine, view, (self) => read(self, run))
+        : read(new Proxy<StateMachine>(instance, view), run);
+    } finally {
+      view.observer = undefined;
+    }
+  });
+}
+
+/** The traps of `this`. Its methods and getters receive the proxy too. */
+class InstanceView implements ProxyHandler<object> {
+  readonly instance: StateMachine;
+  readonly run: ReadOnlyRun;
+  /** `undefined` after the run, because a library may keep the proxy. */
+  observer: InstanceObserver | undefined;
+
+  constructor(instance: StateMachine, run: ReadOnlyRun, observer: InstanceObserver | undefined) {
+    this.instance = instance;
+    this.run = run;
+    this.observer = observer;
+  }
+
+  get(_target: object, name: string | symbol, receiver: unknown): unknown {
+    const { instance, run } = this;
+    if (!Object.hasOwn(instance, name)) {
+      // A command may add the field.
+      if (!(name in instance)) this.observer?.readField(name);
+      return Reflect.get(instance, name, receiver);
+    }
+    const value = (instance as unknown as Properties)[name];
+    if (value instanceof TableField)
+      return new TableView(value, () => run.refuse(`change the table this.${String(name)}`));
+    if (isEvent(value))
+      return (): Notifier<unknown> => ({ notify: () => run.refuse(`notify this.${String(name)}`) });
+    this.observer?.readField(name, value);
+    return typeof value === 'object' ? run.view(value, `this.${String(name)}`) : value;
+  }
+
+  has(_target: object, name: string | symbol): boolean {
+    this.observer?.readField(name);
+    return name in this.instance;
+  }
+
+  ownKeys(): (string | symbol)[] {
+    this.observer?.readField(ALL_KEYS);
+    return Reflect.ownKeys(this.instance);
+  }
+
+  getOwnPropertyDescriptor(target: object, name: string | symbol): PropertyDescriptor | undefined {
+    this.observer?.readField(name);
+    const property = Reflect.getOwnPropertyDescriptor(this.instance, name);
+    if (property && 'value' in property) property.value = this.get(target, name, undefined);
+    return property;
+  }
+
+  set(_target: object, name: string | symbol): never {
+    return this.run.refuse(`change this.${String(name)}`);
+  }
+
+  defineProperty(target: object, name: string | symbol): never {
+    return this.set(target, name);
+  }
+
+  deleteProperty(target: object, name: string | symbol): never {
+    return this.set(target, name);
+  }
+
+  preventExtensions(): never {
+    return this.run.refuse('freeze this');
+  }
+
+  setPrototypeOf(): never {
+    return this.run.refuse('change this');
+  }
+}
+
+/** Rows need no views: each read returns a frozen copy, and the store reports it to live queries. */
+class TableView implements AnyTable {
+  readonly set: () => never;
+  readonly delete: () => never;
+  readonly clear: () => never;
+  readonly #table: AnyTable;
+
+  constructor(table: AnyTable, refuse: () => never) {
+    this.set = refuse;
+    this.delete = refuse;
+    this.clear = refuse;
+    this.#table = table;
+  }
+
+  get size(): number {
+    return this.#table.size;
+  }
+
+  get(key: OrderedKey): unknown {
+    return this.#table.get(key);
+  }
+
+  has(key: OrderedKey): boolean {
+    return this.#table.has(key);
+  }
+
+  range(range: Parameters<AnyTable['range']>[0]): ReturnType<AnyTable['range']> {
+    return this.#table.range(range);
+  }
+
+  page(range: Parameters<AnyTable['page']>[0]): ReturnType<AnyTable['page']> {
+    return this.#table.page(range);
+  }
+
+  index(name: string): ReturnType<AnyTable['index']> {
+    return this.#table.index(name);
+  }
+}
+
+interface ConstructedProxy {
+  readonly proxy: StateMachine;
+  /** The handler of the proxy. Each run fills it with the properties of its own view. */
+  readonly handler: object;
+}
+
+const constructedProxies = new WeakMap<StateMachine, ConstructedProxy>();
+
+/**
+ * A `#` method only accepts an object that has passed through the constructor of its class. So for such a class, the
+ * constructor runs once more for each instance, on a proxy that all runs then share.
+ */
+function withConstructedProxy<Result>(
+  machine: RegisteredMachine,
+  view: InstanceView,
+  read: (self: StateMachine) => Result,
+): Result {
+  const { handler, proxy } = constructedProxies.get(machine.instance) ?? constructProxy(machine);
+  // With `ref`, a query can reach its own entity again.
+  const outer = { ...handler };
+  Object.assign(handler, view);
+  try {
+    return read(proxy);
+  } finally {
+    Object.assign(handler, outer);
+  }
+}
+
+function constructProxy({ instance, key }: RegisteredMachine): ConstructedProxy {
+  const target = Object.create(Reflect.getPrototypeOf(instance)) as StateMachine;
+  // The handler has no traps yet, so the constructor only writes to the new target.
+  const handler = { instance, run: undefined, observer: undefined };
+  const proxy = new Proxy(target, handler as ProxyHandler<StateMachine>);
+  const type = instance.constructor as new () => StateMachine;
+  const construct = (): unknown => (key === undefined ? constructLike(instance) : new type());
+  constructOn(proxy, () => runPure(findRealm(type), () => runUserCode(construct)));
+  for (const name of Reflect.ownKeys(target)) Reflect.deleteProperty(target, name);
+  // A proxy may only report a constant property, such as `key` or a table, if its target has that too.
+  for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(instance)))
+    if (!property.configurable) Object.defineProperty(target, name, property);
+  Object.setPrototypeOf(handler, InstanceView.prototype);
+  constructedProxies.set(instance, { handler, proxy });
+  return { handler, proxy };
+}

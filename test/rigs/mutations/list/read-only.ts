@@ -1,0 +1,44 @@
+import type { Mutation } from '../mutation.js';
+
+const RUN = 'packages/decoraft/src/state-machine/state/read-only/read-only-run.ts';
+const VIEWS = 'packages/decoraft/src/state-machine/state/read-only/views.ts';
+const READS = 'test/state-machine/read-only/reads.test.ts';
+const WRITES = 'test/state-machine/read-only/writes.slow.test.ts';
+
+export const READ_ONLY: readonly Mutation[] = [
+  {
+    name: 'read-only: a callback receives the stored element',
+    test: WRITES,
+    file: VIEWS,
+    find: 'callback.call(receiver, this.show(item), at, this.proxy)',
+    replace: 'callback.call(receiver, item, at, this.proxy)',
+  },
+  {
+    name: 'read-only: a query receives the stored date',
+    test: WRITES,
+    file: RUN,
+    find: 'new Date((source as Date).getTime())',
+    replace: 'source',
+  },
+  {
+    name: 'read-only: native code compares the proxies of Maps',
+    test: READS,
+    file: VIEWS,
+    find: 'if (key === Symbol.toStringTag) this.run.needsRealCollections = true;',
+    replace: '',
+  },
+  {
+    name: 'read-only: a live query misses changes within its result',
+    test: READS,
+    file: RUN,
+    find: 'this.observer?.readDeeply(sources);',
+    replace: '',
+  },
+  {
+    name: 'read-only: a page shares its keys with the cache',
+    test: 'test/state-machine/read-only/release.slow.test.ts',
+    file: 'packages/decoraft/src/protocol/indexes.ts',
+    find: "typeof key === 'object' ? [...key] : key",
+    replace: 'key',
+  },
+];
