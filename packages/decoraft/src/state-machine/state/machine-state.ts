@@ -120,8 +120,17 @@ export function restoreMachineState(machine: NamedMachine, state: Readonly<Field
   }
   for (const field of Object.keys(state)) if (isState(machine, field)) target[field] = state[field];
   pending.reset(instance);
-  // Only Decoraft's own machines have this method: see `replica/machines/without-rollback.ts`.
-  (instance as { $rebuildIndexes?(): void }).$rebuildIndexes?.();
+  rebuildIndexes(machine);
+}
+
+/** Only Decoraft's own machines have such indexes: see `replica/machines/without-rollback.ts`. */
+function rebuildIndexes({ instance, name }: NamedMachine): void {
+  try {
+    (instance as { $rebuildIndexes?(): void }).$rebuildIndexes?.();
+  } catch (cause) {
+    const message = `cannot build the indexes of ${name}: ${getErrorMessageWithoutCode(cause)}; report this bug`;
+    throw new DecoraftError('Internal', message, { cause });
+  }
 }
 
 /** Like {@link restoreMachineState}, for an encoded state. */
