@@ -1,31 +1,20 @@
 /** The only file that loads DuckDB, which is an optional dependency. */
 import type * as DuckDb from '@duckdb/node-api';
-import { getErrorMessage, onAbort, toWellFormed } from 'decoraft/internal/base';
-import {
-  type Cells,
-  type ColumnType,
-  isMissing,
-  type TableDescription,
-  toUniqueName,
-} from 'decoraft/internal/replay';
+import { getErrorMessage, onAbort } from 'decoraft/internal/base';
+import { type Cells, type TableDescription, toUniqueName } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { importFrom } from '../history/app.js';
 import type { Invocation } from '../history/history-command.js';
 import { getTablePath, type Manifest, readLines } from './folder.js';
+import { TEXT_OR_NUMBER } from './foreign-values.js';
+import { createShapes, formatFields, getCell, quote } from './sql-types.js';
 
 /** DuckDB would take most of the computer's memory. Above this limit, it uses its temporary directory. */
 const LOADING_MEMORY = '256MB';
-
-const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
-  string: 'VARCHAR',
-  number: 'DOUBLE',
-  boolean: 'BOOLEAN',
-  bigint: 'BIGNUM',
-  date: 'TIMESTAMPTZ',
-  bytes: 'BLOB',
-  json: 'JSON',
-};
+/** Rows are appended together, until they fill a vector of DuckDB or their JSON has this length. */
+const CHUNK_ROWS = 2_048;
+const CHUNK_LENGTH = 2 ** 22;
 
 export interface ResultColumn {
   readonly name: string;
@@ -109,91 +98,109 @@ export class Database {
   }
 
   async query(sql: string): Promise<QueryResult> {
+    // As in PostgreSQL.
+    await this.#connection.run("SET default_null_order = 'NULLS_LAST_ON_ASC_FIRST_ON_DESC'");
     // Not a stream, which would print the first rows of a query that fails later.
     const result = await this.#connection.run(sql);
-    const columns = result
-      .deduplicatedColumnNames()
-      .map((name, at) => ({ name, isJson: result.columnType(at).alias === 'JSON' }));
-    return { columns, batches: parseJsonCells(result.yieldConvertedRows(this.#toJson), columns) };
+    const columns = result.deduplicatedColumnNames().map((name, at) => {
+      const { alias, typeId } = result.columnType(at);
+      return { name, isJson: alias === 'JSON' || typeId === this.#library.DuckDBTypeId.UNION };
+    });
+    return { columns, batches: this.#convertRows(result) };
+  }
+
+  /** The library's own conversion takes the types of the vectors, which do not tell JSON from other texts. */
+  async *#convertRows(result: DuckDb.DuckDBResult): QueryResult['batches'] {
+    const types = result.columnTypes();
+    for await (const rows of result.yieldRows())
+      yield rows.map((row) => row.map((value, at) => this.#toJson(value, types[at]!, this.#toJson)));
   }
 
   async #loadTable(path: string, table: TableDescription): Promise<void> {
-    const { showProgress, signal } = this.#invocation;
-    const columns = Object.entries(table.columns);
+    const shapes = createShapes(table);
     // SQL has no table for a single machine without fields.
-    if (columns.length === 0) return;
+    if (shapes.size === 0) return;
+    await this.#readRows(path, table, 0, (cells) => {
+      for (const [name, shape] of shapes) shape.note(getCell(cells, name));
+    });
+    const columns = Array.from(shapes, ([name, shape]) => ({ name, type: shape.toSqlType(this.#library) }));
     const names: string[] = [];
-    for (const [name] of columns) names.push(toUniqueName(name || '_', names));
-    const definitions = columns.map(([, type], at) => `${quote(names[at]!)} ${SQL_TYPES[type]}`);
-    await this.#connection.run(`CREATE TABLE ${quote(table.name)} (${definitions.join(', ')})`);
+    for (const { name } of columns) names.push(toUniqueName(name || '_', names));
+    const fields = formatFields(columns.map(({ type }, at) => [names[at]!, type]));
+    await this.#connection.run(`CREATE TABLE ${quote(table.name)} (${fields})`);
     const appender = await this.#connection.createAppender(table.name);
-    const { size: total } = await stat(path);
-    const onRead = (done: number): void => showProgress({ step: 'loading', group: table.name, done, total });
+    const rows: DuckDb.DuckDBValue[][] = [];
+    let length = 0;
+    const flush = (): void => {
+      const chunk = this.#library.DuckDBDataChunk.create(columns.map(({ type }) => type.input));
+      chunk.setRows(rows.splice(0));
+      appender.appendDataChunk(chunk);
+      // Frees its memory before the next garbage collection.
+      chunk.reset();
+      length = 0;
+    };
+    await this.#readRows(path, table, 1, (cells, line) => {
+      rows.push(columns.map(({ name, type }) => type.convert(getCell(cells, name))));
+      length += line.length;
+      if (rows.length === CHUNK_ROWS || length > CHUNK_LENGTH) flush();
+    });
+    if (rows.length > 0) flush();
+    appender.closeSync();
+  }
+
+  async #readRows(
+    path: string,
+    table: TableDescription,
+    pass: 0 | 1,
+    onRow: (cells: Cells, line: string) => void,
+  ): Promise<void> {
+    const { showProgress, signal } = this.#invocation;
+    const { size } = await stat(path);
+    const onRead = (bytes: number): void =>
+      showProgress({ step: 'loading', group: table.name, done: pass * size + bytes, total: 2 * size });
     for await (const { number, text } of readLines(path, table, onRead)) {
       signal.throwIfAborted();
       try {
-        const cells = JSON.parse(text) as Cells;
-        for (const [name, type] of columns)
-          this.#append(appender, type, Object.hasOwn(cells, name) ? cells[name] : null);
-        appender.endRow();
+        onRow(JSON.parse(text) as Cells, text);
       } catch (cause) {
         throw new Error(`cannot load ${path}:${number}: ${getErrorMessage(cause)}`, { cause });
       }
     }
-    appender.closeSync();
-  }
-
-  #append(appender: DuckDb.DuckDBAppender, type: ColumnType, json: unknown): void {
-    if (type === 'json' ? json === null : isMissing(json)) return appender.appendNull();
-    const text = json as string;
-    switch (type) {
-      case 'string':
-        return appender.appendVarchar(toWellFormed(text));
-      case 'number':
-        return appender.appendDouble(Number(json));
-      case 'boolean':
-        return appender.appendBoolean(json as boolean);
-      case 'bigint':
-        return appender.appendBigNum(BigInt(text));
-      case 'date':
-        return appender.appendTimestampTZ(this.#library.timestampTZValue(1_000n * BigInt(Date.parse(text))));
-      case 'bytes':
-        return appender.appendBlob(Buffer.from(text, 'base64'));
-      case 'json':
-        return appender.appendVarchar(replaceLoneSurrogates(JSON.stringify(json)));
-    }
   }
 
   readonly #toJson: DuckDb.DuckDBValueConverter<unknown> = (value, type, convert) => {
-    const {
-      DuckDBBlobValue,
-      DuckDBDecimalValue,
-      DuckDBTimestampTZValue,
-      DuckDBTimestampValue,
-      JsonDuckDBValueConverter,
-    } = this.#library;
+    const library = this.#library;
+    if (typeof value === 'string' && type.alias === 'JSON')
+      return JSON.parse(value.replaceAll(TEXT_OR_NUMBER, keepDigits));
     if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
-    if (value instanceof DuckDBDecimalValue && Math.abs(Number(value.value)) < 1e15) return value.toDouble();
-    if (value instanceof DuckDBBlobValue) return Buffer.from(value.bytes).toString('base64');
-    if (value instanceof DuckDBTimestampTZValue || value instanceof DuckDBTimestampValue)
-      return new Date(Number(value.micros / 1_000n)).toJSON();
-    return JsonDuckDBValueConverter(value, type, convert as DuckDb.DuckDBValueConverter<DuckDb.Json>);
+    if (value instanceof library.DuckDBDecimalValue && Math.abs(Number(value.value)) < 1e15)
+      return value.toDouble();
+    if (value instanceof library.DuckDBBlobValue) return Buffer.from(value.bytes).toString('base64');
+    if (value instanceof library.DuckDBIntervalValue) return String(value);
+    if (value instanceof library.DuckDBTimestampTZValue || value instanceof library.DuckDBTimestampValue)
+      return new Date(Number(value.micros / 1_000n)).toJSON() ?? String(value);
+    if (value instanceof library.DuckDBMapValue) {
+      const { keyType, valueType } = type as DuckDb.DuckDBMapType;
+      return value.entries.map((entry) => [
+        convert(entry.key, keyType, convert),
+        convert(entry.value, valueType, convert),
+      ]);
+    }
+    if (value instanceof library.DuckDBUnionValue) {
+      const memberType = (type as DuckDb.DuckDBUnionType).memberTypeForTag(value.tag);
+      return addTag(value, convert(value.value, memberType, convert));
+    }
+    return library.JsonDuckDBValueConverter(value, type, convert as DuckDb.DuckDBValueConverter<DuckDb.Json>);
   };
 }
 
-/** The library returns JSON as text. */
-async function* parseJsonCells(
-  batches: QueryResult['batches'],
-  columns: readonly ResultColumn[],
-): QueryResult['batches'] {
-  const parse = (cell: unknown, at: number): unknown =>
-    columns[at]!.isJson && typeof cell === 'string' ? JSON.parse(cell) : cell;
-  for await (const rows of batches) yield rows.map((row) => row.map(parse));
+/** Tags the member of a union as a dump does, if its JSON would pass for another type. */
+function addTag({ tag, value }: DuckDb.DuckDBUnionValue, json: unknown): unknown {
+  if (typeof json === tag) return json;
+  return typeof value === 'bigint' ? { $bigint: String(value) } : { [`$${tag}`]: json };
 }
 
-const quote = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-
-/** DuckDB only takes valid Unicode. `JSON.stringify` escapes exactly those surrogates that have no partner. */
-function replaceLoneSurrogates(json: string): string {
-  return json.replaceAll(/\\(?:\\|(ud[89a-f]..))/g, (escape, surrogate) => (surrogate ? '\uFFFD' : escape));
+/** Turns an integer into a text if a number would print other digits. A query may put a bigint into JSON. */
+function keepDigits(token: string): string {
+  return /^-?\d{16,}$/.test(token) && String(Number(token)) !== token ? `"${token}"` : token;
 }

@@ -11,7 +11,7 @@ export interface Decimal {
   readonly $decimal: string;
 }
 
-const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?/gis;
+export const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?/gis;
 const ARRAY_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}]|[^{},"\s](?:[^{},"]*[^{},"\s])?/gs;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const TIME = /^([+-]?\d+-\d\d-\d\d)[ T]([\d:.]+) ?(?:(Z|UTC)|([+-])(\d\d)(?::?(\d\d))?(?::(\d\d))?)?$/i;
@@ -58,6 +58,9 @@ export function adaptValue(value: unknown, type: DeclaredType): unknown {
   if (typeof value === 'string') return takesText(type) ? value : adaptText(value, type);
   if (Array.isArray(value)) {
     if (type.readKind(value) === 'map') return adaptEntries(value, type);
+    // `decoraft sql` prints a record as pairs.
+    if (kinds.has('object') && !kinds.has(type.readKind(value)) && value.every(isPair))
+      return { $object: adaptProperties(Object.fromEntries(value), type) };
     return value.map((element, at) => adaptValue(element, type.ofElement(at, value.length)));
   }
   if (!isPlainObject(value)) return value;
@@ -76,9 +79,18 @@ export function adaptValue(value: unknown, type: DeclaredType): unknown {
 const takesText = ({ kinds }: DeclaredType): boolean =>
   kinds.has('string') || kinds.has('secret') || kinds.has('unknown');
 
+const isPair = (value: unknown): value is [string, unknown] =>
+  Array.isArray(value) && value.length === 2 && typeof value[0] === 'string';
+
+const takesNull = ({ kinds }: DeclaredType): boolean =>
+  kinds.has('null') || kinds.has('undefined') || kinds.has('unknown');
+
+/** A struct of SQL has NULL where an object lacks the property. */
 function adaptProperties(object: object, type: DeclaredType): object {
   return Object.fromEntries(
-    Object.entries(object).map(([name, part]) => [name, adaptValue(part, type.ofProperty(name))]),
+    Object.entries(object)
+      .filter(([name, part]) => part !== null || takesNull(type.ofProperty(name)))
+      .map(([name, part]) => [name, adaptValue(part, type.ofProperty(name))]),
   );
 }
 

@@ -62,7 +62,7 @@ export { type Cells, COLUMN, type ColumnType, getColumnType, Layout, readCell } 
 export type { ImportMigration } from './dump/migration.js';
 export type { ImportDestination } from './dump/rehearsal.js';
 export { isMissing, type TableDescription, toUniqueName } from './dump/tables.js';
-export { type DeclaredType, findTag, UNDECLARED } from './dump/values.js';
+export { DeclaredType, findTag, UNDECLARED } from './dump/values.js';
 // The command line copies the states that it compares and prints, and checks and encodes those that it imports.
 export {
   checkImportedData,

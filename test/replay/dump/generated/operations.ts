@@ -4,4 +4,5 @@ export * from './depot.operations.js';
 export * from './jug.operations.js';
 export * from './patron.operations.js';
 export * from './shelf.operations.js';
+export * from './specimen.operations.js';
 export * from './urn.operations.js';

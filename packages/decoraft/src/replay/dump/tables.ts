@@ -2,7 +2,7 @@
 import { DecoraftError } from '../../base/index.js';
 import { DEFAULT_GROUP, type StateTypes } from '../../protocol/index.js';
 import { type Cells, COLUMN, type ColumnType, getColumnType, type Layout } from './layout.js';
-import type { JsonWriter } from './values.js';
+import { findTag, type JsonWriter } from './values.js';
 
 /** The origin of the rows of a table. */
 export interface TableSource {
@@ -102,7 +102,7 @@ export class DumpTable {
 /** Whether a cell has no value for SQL. */
 export function isMissing(json: unknown): boolean {
   if (typeof json !== 'object' || json === null) return json === null || json === undefined;
-  return ['$undefined', '$null', '$date'].some((tag) => (json as Cells)[tag] === null);
+  return findTag(json) !== undefined && Object.values(json)[0] === null;
 }
 
 export interface TableRequest extends TableSource {
