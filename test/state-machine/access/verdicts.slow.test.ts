@@ -34,7 +34,7 @@ const readsMany: AccessRule<Dossier> = ({ id }) =>
 interface Policy extends Partial<Pick<typeof StateMachine, 'access' | 'roles'>> {
   readonly name: string;
   /** Selects the methods that declare the role `staff`. */
-  readonly suffix?: 'ForStaff';
+  readonly isForStaff?: true;
   readonly admitted: string;
 }
 
@@ -43,9 +43,9 @@ const POLICIES: readonly Policy[] = [
   { name: 'no-roles', access: 'everybody', admitted: '' },
   { name: 'empty-roles', access: 'owner', roles: [], admitted: '' },
   { name: 'class-roles', access: 'everybody', roles: ['staff'], admitted: 'max sam' },
-  { name: 'method-roles', access: 'everybody', roles: ['*'], suffix: 'ForStaff', admitted: 'max sam' },
+  { name: 'method-roles', access: 'everybody', roles: ['*'], isForStaff: true, admitted: 'max sam' },
   { name: 'owner', access: 'owner', admitted: 'ada' },
-  { name: 'owner-and-roles', access: 'owner', suffix: 'ForStaff', admitted: '' },
+  { name: 'owner-and-roles', access: 'owner', isForStaff: true, admitted: '' },
   { name: 'rule-of-roles', access: ({ roles }) => roles.includes('staff'), admitted: 'max sam' },
   { name: 'rule-with-ref', access: isMember, admitted: 'ada max' },
   { name: 'rule-and-roles', access: isMember, roles: ['staff'], admitted: 'max' },
@@ -73,7 +73,8 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-it.each(POLICIES)('$name admits $admitted in every way', async ({ admitted, name, suffix = '' }) => {
+it.each(POLICIES)('$name admits $admitted in every way', async ({ admitted, name, isForStaff }) => {
+  const suffix = isForStaff ? 'ForStaff' : '';
   const read = `read${suffix}` as const;
   const write = `write${suffix}` as const;
   const onWritten = `onWritten${suffix}` as const;

@@ -101,8 +101,8 @@ export const USERS: readonly Mutation[] = [
     name: 'a rule of access does not see commands',
     test,
     file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
-    find: "cause === 'client' &&",
-    replace: "cause === 'session-end' &&",
+    find: "(cause === 'client') guard",
+    replace: "(cause === 'session-end') guard",
   },
   {
     name: 'a subscriber keeps its stream when it loses access',

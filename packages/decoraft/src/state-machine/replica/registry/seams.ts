@@ -185,7 +185,7 @@ const OWNS_EVERYTHING: Ownership = {
 
 /** Runs access rules as a part of one call. */
 export interface RuleRunner {
-  /** The caller on whom the rules decide. Every query that a rule calls sees it too. */
+  /** The caller that the rules admit or refuse. Every query that a rule calls sees it too. */
   readonly principal: Principal | undefined;
   /**
    * Calls `decide` with the realm and the tables of an instance, and lets it read other entities.
