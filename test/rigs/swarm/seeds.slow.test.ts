@@ -205,7 +205,7 @@ test('a world with all features has no violation', { tags: 'long', timeout: 600_
   const { pairs, violation } = await new Swarm(1, focus).run();
   expect(violation).toBeUndefined();
   // One seed may leave a few features without an effect. A long run demands all pairs.
-  const drawn = FEATURES.filter(({ excludes }) => excludes?.join() !== 'splits');
+  const drawn = FEATURES.filter(({ excludes = [] }) => !['divergence', 'splits'].includes(excludes.join()));
   expect(drawn.filter(({ name }) => !pairs.includes(`${name} + ${name}`)).length).toBeLessThan(5);
 });
 

@@ -1,5 +1,5 @@
 import { cmd, qry, StateMachine, table } from 'decoraft';
-import { ANONYMOUS } from 'decoraft/internal/base';
+import { ANONYMOUS, hasCode } from 'decoraft/internal/base';
 import { getNodeName, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { encodeValue } from 'decoraft/internal/rpc';
 import { defineOperations } from 'decoraft/internal/state-machine';
@@ -145,9 +145,12 @@ export const damage: Feature = {
       use: ({ client }) => ({
         async round() {
           const plaque = call(client, 'plaque', key);
-          if (isEngraved) return plaque.run('touch', reads);
-          await plaque.run('engrave');
-          isEngraved = true;
+          try {
+            await (isEngraved ? plaque.run('touch', reads) : plaque.run('engrave'));
+            isEngraved = true;
+          } catch (thrown) {
+            if (!hasCode(thrown, 'ResourceExhausted')) throw thrown;
+          }
         },
       }),
       async audit(client, stage) {

@@ -16,7 +16,7 @@ import {
   type StateRead,
 } from '../../protocol/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
-import type { StateCheckDue } from '../../state-machine/index.js';
+import type { Comparisons, StateCheckDue } from '../../state-machine/index.js';
 import { createNotLeaderError } from '../common/errors.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from '../common/group-state.js';
 import { getMemberIds } from '../common/members.js';
@@ -24,7 +24,6 @@ import type { NodeView, ProposeOwn } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, getIntervalFactor, type HostSettings } from '../common/settings.js';
 import { callPeer } from '../peers/call-peer.js';
-import type { Verification } from '../verification/verification.js';
 import type { MemberIdentity } from './snapshot-messages.js';
 
 /** Maximum attempts to report hashes. The leader may change in between. */
@@ -54,7 +53,11 @@ export interface DivergenceCheckerOptions {
   readonly proposeOwn: ProposeOwn;
   readonly service: number;
   readonly group: GroupState;
-  readonly verification: Pick<Verification, 'comparisons' | 'findReadValue'>;
+  /** See `Verification`. */
+  readonly verification: {
+    readonly comparisons: Comparisons;
+    findReadValue(read: StateRead): number | undefined;
+  };
   readonly settings: HostSettings;
   readonly ports: HostPorts;
   readonly yieldToEventLoop: YieldToEventLoop;

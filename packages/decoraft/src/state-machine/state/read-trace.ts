@@ -21,7 +21,7 @@ const MAX_READS = 2 ** 17;
 /** The trace grows while it covers less log time than this. */
 const KEPT_MS = 5_000;
 const MAX_READS_PER_CALL = 10_000;
-/** Of longer texts and bytes, only the length and both ends count. */
+/** Longer texts and bytes only count with their length and both ends. */
 const MAX_LENGTH = 1_024;
 
 /** The ways to use an object. Two ways give different values for the same key. */
@@ -48,6 +48,8 @@ export class ReadTrace {
   /** 0 outside of a command. */
   #readsLeft = 0;
   #hasWrittenLongText = false;
+  /** The values written since the last read. Most commands end with their writes, which then need no hash. */
+  readonly #written: unknown[] = [];
 
   get isActive(): boolean {
     return this.#readsLeft > 0;
@@ -63,18 +65,21 @@ export class ReadTrace {
     this.#machine = machine;
     this.#digestBefore = digest;
     this.#history.value = position.index | 0;
+    this.endCall();
     this.#readsLeft = MAX_READS_PER_CALL;
     this.#hasWrittenLongText = false;
   }
 
   endCall(): void {
     this.#readsLeft = 0;
+    while (this.#written.length > 0) this.#written.pop();
   }
 
   /** Notes that the command has found `value`. Returns an ID for that value. */
   read(holder: ObjectId, access: Access, key: unknown, value: unknown): ObjectId {
     if (this.#readsLeft === 0) return 0;
     this.#readsLeft -= 1;
+    while (this.#written.length > 0) this.#history.addWord(this.#hash(this.#written.pop()));
     const history = this.#history.addWord(holder + access).addWord(hashKey(key));
     if (this.#next === this.#slots.length) this.#endLap();
     const hash = access === ACCESS.content ? hashContent(value) : this.#hash(value);
@@ -93,10 +98,8 @@ export class ReadTrace {
   write(holder: ObjectId, key: unknown, value: unknown): void {
     if (this.#readsLeft === 0) return;
     this.#hasWrittenLongText ||= isLongText(value);
-    this.#history
-      .addWord(holder + ACCESS.write)
-      .addWord(hashKey(key))
-      .addWord(this.#hash(value));
+    this.#history.addWord(holder + ACCESS.write).addWord(hashKey(key));
+    this.#written.push(value);
   }
 
   /** Yields the kept reads of the entries after `afterIndex`, the oldest first. */
