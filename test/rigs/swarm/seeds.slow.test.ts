@@ -56,7 +56,10 @@ test('imports overwrite only on request, and awaited messages have run', async (
   expect(violation).toBeUndefined();
   const statuses = ['created', 'unchanged', 'kept', 'replaced'];
   const situations = statuses.flatMap((status) => [`imports.fields-${status}`, `imports.rows-${status}`]);
-  expect([...situations, 'messages.wait'].filter((name) => !counts[name])).toEqual([]);
+  const parts = ['first-replaced', 'first-kept', 'last-created', 'last-kept'].map(
+    (name) => `imports.${name}`,
+  );
+  expect([...situations, ...parts, 'messages.wait'].filter((name) => !counts[name])).toEqual([]);
 });
 
 test.each(seeds(1))('imports stay exact in a split and a deployment: seed %i', { tags: 'long' }, (seed) =>

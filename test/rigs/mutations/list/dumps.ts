@@ -2,11 +2,13 @@ import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src';
 const COMMANDS = 'test/replay/dump/commands.slow.test.ts';
+const IMPORT_DUMP = 'test/replay/dump/import-dump.slow.test.ts';
+const IMPORT_SELECT = 'test/replay/dump/import-select.slow.test.ts';
 
 export const DUMPS: readonly Mutation[] = [
   {
     name: 'import: fields are overwritten without a request',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
     find: 'hasData && !overwrites',
     replace: 'hasData && !overwrites && !fields',
     test: COMMANDS,
@@ -14,7 +16,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: rows are overwritten without a request',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
     find: 'hasRow && !overwrites',
     replace: 'hasRow && !overwrites && !rows',
     test: 'test/rigs/swarm/seeds.slow.test.ts',
@@ -22,7 +24,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a repeated row counts as a conflict',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
     find: 'table.get(key), value)',
     replace: 'table.get(key), [value])',
     test: 'test/rigs/swarm/seeds.slow.test.ts',
@@ -39,8 +41,8 @@ export const DUMPS: readonly Mutation[] = [
   {
     name: 'import: a node stores a value of the wrong type',
     file: `${SOURCE}/state-machine/features/operator/imports.ts`,
-    find: 'checkImportedData(state, data);',
-    replace: 'void state;',
+    find: 'checkImportedData(table, key, data);',
+    replace: 'void table;',
     test: 'test/semantics/semantics.test.ts',
     title: 'to the known hash',
   },
@@ -99,6 +101,46 @@ export const DUMPS: readonly Mutation[] = [
     replace: 'text === SECRET_MASK && !text',
     test: COMMANDS,
     title: 'brings random values',
+  },
+  {
+    name: 'import: a kept entity receives later rows',
+    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
+    find: 'part.link !== awaitedLink',
+    replace: 'part.link !== awaitedLink && !part.sizes',
+    test: IMPORT_DUMP,
+    title: 'all its 501 rows',
+  },
+  {
+    name: 'import: a new timer gets an ID that the data may store',
+    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    find: 'TIMER_IDS_PER_MS = 1_000',
+    replace: 'TIMER_IDS_PER_MS = 0',
+    test: IMPORT_DUMP,
+    title: 'lets no ID from another file',
+  },
+  {
+    name: 'import: a snapshot lacks the progress of a single machine',
+    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    find: 'this.#awaitedLinks.size === 0',
+    replace: 'this.#awaitedLinks.size >= 0',
+    test: IMPORT_DUMP,
+    title: 'after an interruption',
+  },
+  {
+    name: 'import: the rows of an older dump are not migrated',
+    file: `${SOURCE}/replay/dump/migration.ts`,
+    find: '(this.#steps, data.field)',
+    replace: '([], data.field)',
+    test: IMPORT_DUMP,
+    title: 'migrates the fields',
+  },
+  {
+    name: 'import: an empty text of CSV becomes NULL',
+    file: 'packages/cli/src/dumps/select.ts',
+    find: 'allow_quoted_nulls = false',
+    replace: 'allow_quoted_nulls = true',
+    test: IMPORT_SELECT,
+    title: 'spellings of PostgreSQL',
   },
   {
     name: 'dump: secrets are revealed without a request',

@@ -1,8 +1,8 @@
-import { cmd, index, qry, StateMachine, table } from 'decoraft';
+import { cmd, index, qry, StateMachine, table, type TimerId } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
 import type { Random } from 'decoraft/internal/base';
-import type { ImportResult, ImportStatus } from 'decoraft/internal/protocol';
+import type { ImportedPart, ImportResult, ImportStatus } from 'decoraft/internal/protocol';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, integerBetween } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -16,6 +16,8 @@ const MACHINE = 'crates';
 const ROWS = ['r0', 'r1', 'r2', 'r3'];
 const KEYS_PER_CLIENT = 4;
 const MAX_STEPS_PER_ROUND = 3;
+/** No run lasts until this timer is due. The reply to a repeated part shows whether it is still there. */
+const TIMER = { id: 7 as TimerId, dueMs: 8e15, command: 'write', args: ['r0', 'late'] };
 const CRATE = `
 machine Crate
 qry byLabel($range: { after?: string; through?: string; reverse?: boolean; limit: number }): unknown
@@ -31,9 +33,15 @@ interface Contents {
   readonly rows: Record<string, string>;
 }
 
-/** A command of the user, or an import of fields or of rows. */
+interface Modelled {
+  readonly contents: Contents;
+  awaitedLink?: string | undefined;
+  hasTimer?: boolean;
+}
+
+/** A command of the user, or an import: of fields, of rows, or of one of the two parts of a dumped crate. */
 interface Step {
-  readonly kind: 'write' | 'fields' | 'rows';
+  readonly kind: 'write' | 'fields' | 'rows' | 'first' | 'last';
   readonly rows: readonly [string, string];
   readonly text: string;
   readonly overwrites: boolean;
@@ -93,7 +101,7 @@ export const imports: Feature = {
     return {
       machines: { [MACHINE]: () => entities(Crate) },
       use({ client, name, random }) {
-        const model = new Map<string, Contents>();
+        const model = new Map<string, Modelled>();
         let keyCount = 0;
         const createKey = (): string => `${name}-${keyCount++}`;
         const keys = Array.from({ length: KEYS_PER_CLIENT }, createKey);
@@ -128,7 +136,7 @@ export const imports: Feature = {
             await run(keys[at]!, drawSteps(random));
           },
           verify() {
-            for (const [key, contents] of model)
+            for (const [key, { contents }] of model)
               checkEqual('imports-are-exact', key, audited.get(key), contents);
           },
         };
@@ -148,22 +156,35 @@ export const imports: Feature = {
 };
 
 function drawSteps(random: Random): readonly Step[] {
-  const steps = Array.from({ length: integerBetween(random, 1, MAX_STEPS_PER_ROUND) }, (): Step => ({
-    kind: choose(random, ['write', 'fields', 'rows'] as const),
+  const drawn = Array.from({ length: integerBetween(random, 1, MAX_STEPS_PER_ROUND) }, (): Step => ({
+    kind: choose(random, ['write', 'fields', 'rows', 'first'] as const),
     rows: [choose(random, ROWS), choose(random, ROWS)],
     text: `t${integerBetween(random, 0, 999)}`,
     overwrites: random() < 0.4,
   }));
+  // Other calls may come between two parts, and either part may be lost.
+  const lastParts = drawn
+    .filter(({ kind }) => kind === 'first')
+    .map((step): Step => ({ ...step, kind: 'last' }));
+  const steps = [...drawn, ...lastParts];
+  const sent = steps.filter((step) => !isPart(step) || random() < 0.8);
   // An operator continues an interrupted import by sending all of it again.
-  return random() < 0.4 ? [...steps, ...steps.filter(({ kind }) => kind !== 'write')] : steps;
+  return random() < 0.4 ? [...sent, ...steps.filter(({ kind }) => kind !== 'write')] : sent;
 }
 
-async function send(
-  client: Cluster,
-  key: string,
-  { kind, overwrites, rows, text }: Step,
-): Promise<ImportResult> {
+const isPart = ({ kind }: Step): boolean => kind === 'first' || kind === 'last';
+
+function toPart({ kind, rows, text }: Step): ImportedPart {
+  const tables = [{ field: 'rows', rows: [[rows[kind === 'first' ? 0 : 1], text] as const] }];
+  return kind === 'first'
+    ? { kind: 'part', next: text, fields: { label: text }, tables, timers: [] }
+    : { kind: 'part', link: text, fields: {}, tables, timers: [TIMER] };
+}
+
+async function send(client: Cluster, key: string, step: Step): Promise<ImportResult> {
+  const { kind, overwrites, rows, text } = step;
   const target = { machine: MACHINE, key, overwrites };
+  if (isPart(step)) return importData(client, target, toPart(step));
   if (kind === 'fields') return importData(client, target, { kind, fields: { label: text } });
   if (kind === 'rows')
     return importData(client, target, { kind, field: 'rows', rows: rows.map((row) => [row, text]) });
@@ -172,11 +193,13 @@ async function send(
 }
 
 /** Changes the model, and returns the expected reply. */
-function applyStep(model: Map<string, Contents>, key: string, step: Step): readonly ImportStatus[] {
+function applyStep(model: Map<string, Modelled>, key: string, step: Step): readonly ImportStatus[] {
   const { kind, rows, text } = step;
-  const before = model.get(key);
+  if (kind === 'first') return [applyFirstPart(model, key, step)];
+  if (kind === 'last') return [applyLastPart(model.get(key), step)];
+  const before = model.get(key)?.contents;
   const contents = before ?? { label: '', writes: 0, rows: {} };
-  model.set(key, contents);
+  if (!before) model.set(key, { contents });
   if (kind === 'write') {
     contents.label = text;
     contents.writes += 1;
@@ -193,6 +216,31 @@ function applyStep(model: Map<string, Contents>, key: string, step: Step): reado
     if (status !== 'kept') contents.rows[row] = text;
     return status;
   });
+}
+
+function applyFirstPart(
+  model: Map<string, Modelled>,
+  key: string,
+  { overwrites, rows: [row], text }: Step,
+): ImportStatus {
+  const before = model.get(key)?.contents;
+  if (before && !overwrites) return before.label === text && before.rows[row] === text ? 'unchanged' : 'kept';
+  model.set(key, {
+    contents: { label: text, writes: before?.writes ?? 0, rows: { [row]: text } },
+    awaitedLink: text,
+  });
+  return before ? 'replaced' : 'created';
+}
+
+function applyLastPart(crate: Modelled | undefined, step: Step): ImportStatus {
+  const { text } = step;
+  const row = step.rows[1];
+  if (crate?.awaitedLink !== text)
+    return crate?.hasTimer && crate.contents.rows[row] === text ? 'unchanged' : 'kept';
+  if (predictStatus(crate.contents.rows[row], step) !== 'kept') crate.contents.rows[row] = text;
+  crate.awaitedLink = undefined;
+  crate.hasTimer = true;
+  return 'created';
 }
 
 function predictStatus(stored: string | undefined, { overwrites, text }: Step): ImportStatus {
