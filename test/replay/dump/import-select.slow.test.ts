@@ -170,3 +170,20 @@ it('joins CSV, JSON and Parquet, with composite keys, lists and the types of SQL
     { key: ['10:00', 10], value: { count: 3 } },
   ]);
 });
+
+it('sorts the numbers of CSV as numbers, and keeps their spelling', async () => {
+  const { read } = await start();
+  const columns = {
+    whole: ['9', '10'],
+    cents: ['9.50', '10.00'],
+    ratio: ['9.25', '10'],
+    zip: ['007', '8'],
+    version: ['1.1', '1.10'],
+  };
+  const rows = [1, 0].map((at) => Object.values(columns).map((values) => values[at]));
+  workspace.write('numbers.csv', [Object.keys(columns), ...rows, ',,,,'].join('\n'));
+  for (const [name, values] of Object.entries(columns)) {
+    await select(`select '${name}' as _key, list(${name} order by ${name}) as tags from 'numbers.csv'`);
+    expect(read(name)).toMatchObject({ tags: [...values, null] });
+  }
+});

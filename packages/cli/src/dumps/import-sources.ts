@@ -14,7 +14,7 @@ import {
   type Receiver,
   type Source,
 } from './import-file.js';
-import { listJsonFiles, quoteText, runSelect } from './select.js';
+import { listFiles, quoteText, runSelect } from './select.js';
 
 export interface SourcesFlags {
   readonly sql?: string;
@@ -61,7 +61,7 @@ async function openQuery(context: Context, query: string): Promise<Source> {
   const receiver = parseReceiver(context, options.into);
   // The version of a dump, and the erasures since, also apply to a selection from its files.
   const tables = await Promise.all(
-    listJsonFiles(query).map((file) => findDumpedTable(resolve(terminal.cwd, file))),
+    listFiles(query).map((file) => findDumpedTable(resolve(terminal.cwd, file))),
   );
   const dumped = tables.find((each) => each?.table.machine === receiver.machine) ?? tables.find(Boolean);
   return createFileSource(
@@ -78,7 +78,8 @@ async function openFile(context: Context, path: string): Promise<ImportFile> {
   // JSON Lines are the format of a dump, which needs no DuckDB.
   if (!['.csv', '.json', '.parquet'].includes(extension)) return { path, label: `${name}:`, format: 'json' };
   // DuckDB would take these characters for a pattern.
-  const selected = await runSelect(context, `FROM ${quoteText(path.replaceAll(/[*?[]/g, '[$&]'))}`);
+  const source = quoteText(path.replaceAll(/[*?[]/g, '[$&]'));
+  const selected = await runSelect(context, `FROM ${source}`, { keepsTexts: extension === '.csv' });
   return { path: selected, label: `${name}, row `, format: extension === '.csv' ? 'csv' : 'select' };
 }
 

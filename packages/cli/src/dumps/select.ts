@@ -17,28 +17,37 @@ const CSV_DIALECT = `header = true, delim = ',', quote = '"', escape = '"', comm
  */
 const EXACT_READERS = `
   CREATE MACRO read_csv_auto(path) AS TABLE
-    FROM read_csv(path, ${CSV_DIALECT}, all_varchar = true, allow_quoted_nulls = false, hive_partitioning = false);
+    FROM read_csv(path, ${CSV_DIALECT}, allow_quoted_nulls = false, hive_partitioning = false,
+      all_varchar = true, types = coalesce(getvariable(path), ['VARCHAR']));
   CREATE MACRO read_json_auto(path) AS TABLE
     FROM read_json(path, format = 'auto', columns = getvariable(path), hive_partitioning = false)`;
 
 export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
-/** Returns the paths of the JSON files that a query names. */
-export function listJsonFiles(query: string): readonly string[] {
-  const paths = query.matchAll(/'((?:[^'\n]|'')+\.(?:jsonl?|ndjson)(?:\.gz|\.zst)?)'/gi);
+/** Returns the paths of the CSV and JSON files that a query names. */
+export function listFiles(query: string): readonly string[] {
+  const paths = query.matchAll(/'((?:[^'\n]|'')+\.(?:csv|jsonl?|ndjson)(?:\.gz|\.zst)?)'/gi);
   return Array.from(paths, ([, path]) => path!.replaceAll("''", "'"));
 }
 
-/** Returns a temporary file with the result as JSON Lines. An import reads its rows twice, and they must not differ. */
-export async function runSelect(invocation: Invocation<object>, query: string): Promise<string> {
+/**
+ * Returns a temporary file with the result as JSON Lines. An import reads its rows twice, and they must not differ.
+ *
+ * @param options With `keepsTexts`, no column of CSV becomes a number. That saves reading the file twice.
+ */
+export async function runSelect(
+  invocation: Invocation<object>,
+  query: string,
+  { keepsTexts = false } = {},
+): Promise<string> {
   const { createTemporaryDirectory, signal, terminal } = invocation;
   const folder = await createTemporaryDirectory();
   const path = join(folder, 'rows.jsonl');
   await withConnection(invocation, { path: join(folder, 'import.duckdb') }, async (connection, library) => {
     await connection.run(`SET file_search_path = ${quoteText(terminal.cwd)}; ${EXACT_READERS}`);
     // Such a text need not be a file. If the query does read it, it fails with its own error.
-    for (const file of listJsonFiles(query))
-      await declareJsonColumns(connection, file).catch(() => undefined);
+    for (const file of keepsTexts ? [] : listFiles(query))
+      await declareTypes(connection, file).catch(() => undefined);
     // A table, because it may exceed the memory.
     await connection.run(`CREATE TABLE _rows AS\n${query}`).catch(async (thrown: unknown) => {
       throw new Error(await describeError(connection, getErrorMessage(thrown), terminal.cwd));
@@ -53,8 +62,34 @@ export async function runSelect(invocation: Invocation<object>, query: string): 
   return path;
 }
 
+/** Passes the types of a file's columns to {@link EXACT_READERS}. */
+async function declareTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<void> {
+  const findTypes = /\.csv(?:\.gz|\.zst)?$/i.test(file) ? findCsvTypes : findJsonTypes;
+  await connection.run(`SET VARIABLE "${file.replaceAll('"', '""')}" = ${await findTypes(connection, file)}`);
+}
+
+/** Numbers must sort and add up as numbers. A column only gets such a type if that prints each of its texts again. */
+async function findCsvTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<string> {
+  const cell = 'COLUMNS(*)';
+  const scale = `length(split_part(${cell}, '.', 2))`;
+  const found = await connection.runAndReadAll(`
+    SELECT CASE
+      WHEN bool_and(${cell} SIMILAR TO '0|-?[1-9][0-9]{0,17}') THEN 'BIGINT'
+      WHEN bool_and(${cell} SIMILAR TO '0|-?[1-9][0-9]{0,37}') THEN 'HUGEINT'
+      WHEN bool_and(${cell} SIMILAR TO '-?(0|[1-9][0-9]{0,19})[.][0-9]{1,18}' AND ${cell} NOT SIMILAR TO '-[0.]+')
+        AND min(${scale}) = max(${scale}) THEN 'DECIMAL(38, ' || max(${scale}) || ')'
+      WHEN bool_and(${cell} SIMILAR TO '[-+.e0-9]+' AND ${cell} NOT SIMILAR TO '-?[0-9]{16,}'
+        AND ${cell} = coalesce(regexp_replace(try_cast(${cell} AS DOUBLE)::VARCHAR, '[.]0$', ''), '')) THEN 'DOUBLE'
+      ELSE 'VARCHAR'
+    END FROM ${quoteText(file)}`);
+  return `[${found
+    .getRows()[0]!
+    .map((type) => quoteText(type as string))
+    .join()}]`;
+}
+
 /** Takes the types from all rows. An object stays JSON, because a struct would add the properties of other rows. */
-async function declareJsonColumns(connection: DuckDb.DuckDBConnection, file: string): Promise<void> {
+async function findJsonTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<string> {
   const found = await connection.runAndReadAll(
     `SELECT json_group_structure(json) FROM read_json_objects(${quoteText(file)}, format = 'auto')`,
   );
@@ -67,7 +102,7 @@ async function declareJsonColumns(connection: DuckDb.DuckDBConnection, file: str
   const columns = Object.entries(row!).map(
     ([name, structure]) => `${quoteText(name)}: '${toType(structure)}'`,
   );
-  await connection.run(`SET VARIABLE "${file.replaceAll('"', '""')}" = {${columns.join()}}`);
+  return `{${columns.join()}}`;
 }
 
 /** DuckDB's errors about CSV quote the row, which may have a secret, and suggest options that skip rows. */
@@ -127,10 +162,13 @@ function createConverter(library: typeof DuckDb): DuckDb.DuckDBValueConverter<un
   };
 }
 
-/** The tag keeps a number that may be rounded out of a bigint or a text. */
+/** The tag keeps a number with many digits, which may be rounded, out of a bigint or a text. */
 function fromDouble(value: number): unknown {
   if (Object.is(value, -0)) return { $number: '-0' };
-  return Number.isSafeInteger(value) ? value : { $number: Number.isFinite(value) ? value : String(value) };
+  if (!Number.isFinite(value)) return { $number: String(value) };
+  if (Number.isSafeInteger(value)) return value;
+  const isShortFraction = !Number.isInteger(value) && Number(value.toPrecision(15)) === value;
+  return isShortFraction ? ({ $decimal: String(value) } satisfies Decimal) : { $number: value };
 }
 
 /** Takes the shortest digits of a 32-bit number: 0.1, not 0.10000000149011612. */
