@@ -122,6 +122,8 @@ it('refuses a file whose meaning is in doubt, and quotes none of its values', as
       '_key,moment\n1,2024-03-01 09:30:00\n',
       /row 1: moment: the time has no offset; .*at time zone/,
     ],
+    ['samples.json', '[{"_key":', /Malformed JSON/],
+    ['samples.json', '[1]', /samples.json has no rows/],
     ['samples.jsonl', '{"_key":1,"moment":"infinity"}', /moment must be a Date/],
     ['samples.jsonl', '{"_key":1,"moment":"2023-02-29 10:00:00+01"}', /moment must be a Date/],
     ['samples.jsonl', '{"_key":1,"grid":[[9007199254740993]]}', /grid: a number would lose/],

@@ -20,7 +20,8 @@ const EXACT_READERS = `
     FROM read_csv(path, ${CSV_DIALECT}, allow_quoted_nulls = false, hive_partitioning = false,
       all_varchar = true, types = coalesce(getvariable(path), ['VARCHAR']));
   CREATE MACRO read_json_auto(path) AS TABLE
-    FROM read_json(path, format = 'auto', columns = getvariable(path), hive_partitioning = false)`;
+    FROM read_json(path, format = 'auto', hive_partitioning = false,
+      columns = coalesce(getvariable(path), error(getvariable('error of ' || path))))`;
 
 export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
@@ -45,9 +46,7 @@ export async function runSelect(
   const path = join(folder, 'rows.jsonl');
   await withConnection(invocation, { path: join(folder, 'import.duckdb') }, async (connection, library) => {
     await connection.run(`SET file_search_path = ${quoteText(terminal.cwd)}; ${EXACT_READERS}`);
-    // Such a text need not be a file. If the query does read it, it fails with its own error.
-    for (const file of keepsTexts ? [] : listFiles(query))
-      await declareTypes(connection, file).catch(() => undefined);
+    for (const file of keepsTexts ? [] : listFiles(query)) await declareTypes(connection, file);
     // A table, because it may exceed the memory.
     await connection.run(`CREATE TABLE _rows AS\n${query}`).catch(async (thrown: unknown) => {
       throw new Error(await describeError(connection, getErrorMessage(thrown), terminal.cwd));
@@ -65,7 +64,14 @@ export async function runSelect(
 /** Passes the types of a file's columns to {@link EXACT_READERS}. */
 async function declareTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<void> {
   const findTypes = /\.csv(?:\.gz|\.zst)?$/i.test(file) ? findCsvTypes : findJsonTypes;
-  await connection.run(`SET VARIABLE "${file.replaceAll('"', '""')}" = ${await findTypes(connection, file)}`);
+  const set = (name: string, value: string) =>
+    connection.run(`SET VARIABLE "${name.replaceAll('"', '""')}" = ${value}`);
+  try {
+    await set(file, await findTypes(connection, file));
+  } catch (thrown) {
+    // The text need not be a file, or the query may read it with its own options.
+    await set(`error of ${file}`, quoteText(getErrorMessage(thrown)));
+  }
 }
 
 /** Numbers must sort and add up as numbers. A column only gets such a type if that prints each of its texts again. */
@@ -98,8 +104,10 @@ async function findJsonTypes(connection: DuckDb.DuckDBConnection, file: string):
     if (structure === 'UBIGINT') return 'HUGEINT';
     return isPlainObject(structure) || structure === 'NULL' ? 'JSON' : String(structure);
   };
-  const [row] = [JSON.parse(found.value(0, 0) as string) as object].flat();
-  const columns = Object.entries(row!).map(
+  const [row] = [JSON.parse(found.value(0, 0) as string) as unknown].flat();
+  if (!isPlainObject(row))
+    throw new Error(`${file} has no rows; write one object per line, or an array of objects`);
+  const columns = Object.entries(row).map(
     ([name, structure]) => `${quoteText(name)}: '${toType(structure)}'`,
   );
   return `{${columns.join()}}`;
