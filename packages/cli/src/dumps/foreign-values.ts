@@ -18,11 +18,12 @@ const TIME = /^([+-]?\d+-\d\d-\d\d)[ T]([\d:.]+) ?(?:(Z|UTC)|([+-])(\d\d)(?::?(\
 
 /** Like `JSON.parse`, but a number that it might change becomes a {@link Decimal}. Returns `undefined` for other texts. */
 export function parseExactJson(text: string): unknown {
-  const isSafe = (token: string): boolean => token[0] === '"' || /^-?\d{1,15}$/.test(token);
   return tryParseJson(
-    text.replaceAll(TEXT_OR_NUMBER, (token) => (isSafe(token) ? token : `{"$decimal":"${token}"}`)),
+    text.replaceAll(TEXT_OR_NUMBER, (token) => (isSafeToken(token) ? token : `{"$decimal":"${token}"}`)),
   );
 }
+
+const isSafeToken = (token: string): boolean => token[0] === '"' || /^-?\d{1,15}$/.test(token);
 
 export function tryParseJson(text: string): unknown {
   try {

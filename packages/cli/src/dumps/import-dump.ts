@@ -8,10 +8,10 @@ import {
   COLUMN,
   decodeImportedData,
   encodeImportedData,
+  hashImportedPart,
   type ImportMigration,
   TIMERS,
 } from 'decoraft/internal/replay';
-import { createHash } from 'node:crypto';
 import {
   checkItem,
   type DumpedTable,
@@ -308,16 +308,12 @@ class PartChain {
       rows: this.#rows.filter((row) => row.field === field).map(({ entry }) => entry),
     }));
     const part: ImportedPart = { kind: 'part', ...this.#start, tables, sizes, timers: this.#timers };
-    const next = isLast ? undefined : this.#hash(part);
+    const next = isLast ? undefined : hashImportedPart(part);
     const item = { ...this.#item, length: this.#length, data: { ...part, next } };
     this.#start = { fields: {}, link: next };
     this.#rows = [];
     this.#timers = [];
     this.#length = 0;
     return item;
-  }
-
-  #hash(part: ImportedPart): string {
-    return createHash('sha256').update(encodeImportedData(part)).digest('base64url');
   }
 }

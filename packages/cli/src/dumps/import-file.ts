@@ -81,7 +81,7 @@ export interface ImportFile {
   readonly path: string;
   /** Precedes the number of a line in a problem. */
   readonly label: string;
-  /** The origin of the values. Those of a dump need no conversion, and those of CSV are all texts. */
+  /** The origin of the values. A dump needs no conversion, and CSV has only texts. */
   readonly format: 'dump' | 'json' | 'select' | 'csv';
   /** The table that the file has, or from which it was selected. */
   readonly dumped?: DumpedTable | undefined;

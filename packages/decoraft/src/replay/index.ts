@@ -69,5 +69,6 @@ export {
   copyGraph,
   decodeImportedData,
   encodeImportedData,
+  hashImportedPart,
   toActivatedOperations,
 } from '../state-machine/index.js';

@@ -108,7 +108,7 @@ export const DUMPS: readonly Mutation[] = [
     find: 'part.link !== awaitedLink',
     replace: 'part.link !== awaitedLink && !part.sizes',
     test: IMPORT_DUMP,
-    title: 'all its 501 rows',
+    title: 'keeps or replaces an instance',
   },
   {
     name: 'import: a new timer gets an ID that the data may store',

@@ -15,6 +15,7 @@ import {
   parseStateTypes,
   type StateSchemas,
 } from '../../../protocol/index.js';
+import { hashUtf8 } from '../../../rows/index.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
@@ -32,6 +33,9 @@ export const encodeImportedData = (data: ImportedData): string => bytesToKey(enc
 export const decodeImportedData = (text: string): ImportedData =>
   decodeState(keyToBytes(text)) as ImportedData;
 
+/** Returns the link to the next part. */
+export const hashImportedPart = (part: ImportedPart): string => hashUtf8(encodeImportedData(part));
+
 /**
  * @param key `undefined` for a single machine.
  * @throws DecoraftError `InvalidArgument` with the field and the expected type.
@@ -47,8 +51,11 @@ export function checkImportedData(
   if (data.kind === 'fields') return;
   for (const rows of data.tables) checkRows(schemas, rows);
   for (const timer of data.timers) readTimerCall(table, key, timer);
-  if (data.next !== undefined && (typeof data.next !== 'string' || !/^[\w-]{1,64}$/.test(data.next)))
-    throw new DecoraftError('InvalidArgument', 'the link to the next part must be a hash in base64url');
+  if (data.next !== undefined && (typeof data.next !== 'string' || !/^\w{1,32}$/.test(data.next)))
+    throw new DecoraftError(
+      'InvalidArgument',
+      'the link to the next part must have 1 to 32 letters or digits',
+    );
 }
 
 /** Returns the command of a timer, and all its arguments. Throws like {@link checkImportedData}. */
