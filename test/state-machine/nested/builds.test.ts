@@ -14,7 +14,13 @@ import { createReplica, SharedLog, toUser } from './support.js';
 const findBest = () => ref.asSystem(Ranked, 'scores').ranking({ limit: 1, reverse: true }).items[0]?.entity;
 
 class Judge extends StateMachine {
-  static override readonly access: AccessRule<Judge> = () => findBest() !== undefined;
+  static override readonly access: AccessRule<Judge> = () => {
+    try {
+      return findBest() !== undefined;
+    } catch {
+      return false;
+    }
+  };
 
   private winner: string | undefined;
 
