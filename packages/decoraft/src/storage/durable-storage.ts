@@ -25,7 +25,6 @@ import {
   segmentPath,
 } from './log/segment.js';
 import { SegmentWriter } from './log/segment-writer.js';
-import { assertKnownFormat } from './inspection/read-log.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { isUnfinished, nodeDisk } from './node-disk.js';
 import { checkDescriptorLimit, probeFileSystem, requireSupport } from './probe.js';
@@ -145,8 +144,8 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
   const disk = createRetryingDisk(given.disk, retryOptions);
   const location = { ...given, disk };
   await requireSupport(directory, 'create and flush a directory', disk.createDirectory(directory));
-  // Taking the lock writes a file, but a directory of another format must stay as it is.
-  if (isNative) await assertKnownFormat(directory);
+  // Refuses another format before the lock is taken, because that writes a file.
+  if (isNative) await readMetadata(disk, directory);
   const lock = await requireSupport(directory, 'lock a file', disk.lock(directory, isNested));
   try {
     if (isNative && !isNested) await probeFileSystem(disk, directory);
