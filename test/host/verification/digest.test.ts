@@ -106,6 +106,7 @@ const DIFFERENT: Record<string, Command> = {
   'a row': (self, input) => self.rows.set(1, input),
   'the key of a row': (self, input) => self.rows.set(input, 1),
   'a field': (self, input) => void (self.any = input),
+  'a property': (self, input) => void (self.record[0] = input),
   'the type of a field': (self, input) => void (self.any = input ? '1' : 1),
   'the last bit of a number': (self, input) => void (self.any = 1 + input * Number.EPSILON),
   'a part of a new object': (self, input) =>

@@ -170,7 +170,7 @@ describe('replicas compare their states through the log', () => {
       const later = group.check();
       for (const node of group.nodes) expect(group.report(node, later)[0]).toEqual([]);
     }
-    expect(group.report('c', index, late)[0][0]).toMatchObject({ index, minority: ['a'] });
+    expect(group.report('c', index, late).flat()[0]).toMatchObject({ index, minority: ['a'] });
   });
 
   it('a majority whose calls have differed rejects no node', () => {

@@ -135,9 +135,9 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'healing: a command that reads its own write counts as damaged',
-    file: `${SOURCES}/state-machine/state/undo-log.ts`,
-    find: 'this.#traceWrite(path, path.id, key, value);',
-    replace: 'void 0;',
+    file: `${SOURCES}/state-machine/state/read-trace.ts`,
+    find: 'this.#written.push(value);',
+    replace: '',
     test: 'test/host/verification/digest.test.ts',
   },
   {
