@@ -191,7 +191,7 @@ class EventFollower {
       minIndex: 0,
     });
     const response = await this.#call(this.#holder, GROUP_METHOD.children, request.finish());
-    const { children, partitioned = [] } = decodeValue(response) as SplitInfo;
+    const { children, partitioned } = decodeValue(response) as SplitInfo;
     const slot = getSlot(getPartition(entity, partitioned.includes(call.machine)));
     const child = children.find((one) => hasSlot(one, slot));
     if (child) this.#holder = serviceId(groupServiceName(child.group));

@@ -100,7 +100,7 @@ describe('the fields of a machine are its state', () => {
     const { replica } = register(Loud, createTable('Loud', { onSaid: ['sub'] }));
     const [machine] = replica.machines.registered();
     const forged = encodeState(Object.fromEntries([[name, 1]]), 'forged');
-    expect(() => decodeMachineState(machine, forged)).toThrow(
+    expect(() => decodeMachineState(machine!, forged)).toThrow(
       `Corrupted: the state of machine things ${message}`,
     );
   });

@@ -343,7 +343,7 @@ export abstract class StateMachine {
   }
 
   constructor() {
-    if (substitute && Object.getPrototypeOf(substitute) === new.target.prototype) return substitute;
+    return substitute && Object.getPrototypeOf(substitute) === new.target.prototype ? substitute : this;
   }
 
   /**
