@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Barriers as Source } from '../barriers.machine.js';
+import { default as release3 } from '../releases/barriers/0003-99d02652d3ca.release.js';
 import { TABLE } from './barriers.table.js';
 
 export const Barriers: typeof Source = defineOperations(Source, TABLE, {
@@ -35,6 +36,8 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       bundle: '3a7fbf73f1a5',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Channels as Source } from '../channels.machine.js';
+import { default as release3 } from '../releases/channels/0003-ad297354a1d6.release.js';
 import { TABLE } from './channels.table.js';
 
 export const Channels: typeof Source = defineOperations(Source, TABLE, {
@@ -14,6 +15,8 @@ export const Channels: typeof Source = defineOperations(Source, TABLE, {
       bundle: '0e327957822c',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../channels.machine.ts': 'a75f91c2',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Counter as Source } from '../counter.machine.js';
+import { default as release3 } from '../releases/counter/0003-b66633cfa48a.release.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
@@ -23,6 +24,8 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       bundle: '3fd949188e4a',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../counter.machine.ts': '3b9430bb',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
+import { default as release3 } from '../releases/cron-jobs/0003-16676af1748f.release.js';
 import { TABLE } from './cron-jobs.table.js';
 
 export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
@@ -38,6 +39,8 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       bundle: '9080f710af0a',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Elections as Source } from '../elections.machine.js';
+import { default as release3 } from '../releases/elections/0003-c63541d0cf4f.release.js';
 import { TABLE } from './elections.table.js';
 
 export const Elections: typeof Source = defineOperations(Source, TABLE, {
@@ -32,6 +33,8 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       bundle: '3bbb1e3c9a42',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',

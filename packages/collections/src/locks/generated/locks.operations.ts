@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Locks as Source } from '../locks.machine.js';
+import { default as release3 } from '../releases/locks/0003-016b98e4bf59.release.js';
 import { TABLE } from './locks.table.js';
 
 export const Locks: typeof Source = defineOperations(Source, TABLE, {
@@ -35,6 +36,8 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       bundle: '470c90b2846d',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Queues as Source } from '../queues.machine.js';
+import { default as release3 } from '../releases/queues/0003-819a2b39b810.release.js';
 import { TABLE } from './queues.table.js';
 
 export const Queues: typeof Source = defineOperations(Source, TABLE, {
@@ -75,6 +76,8 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       bundle: 'c6d1c4470020',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

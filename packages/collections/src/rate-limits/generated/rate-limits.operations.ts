@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { RateLimits as Source } from '../rate-limits.machine.js';
+import { default as release3 } from '../releases/rate-limits/0003-a2b390dfa0e9.release.js';
 import { TABLE } from './rate-limits.table.js';
 
 export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
@@ -26,6 +27,8 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
       bundle: '46cb23890cd7',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../state-machine/index.js';
 import { PlacementTable as Source } from '../placement-table.machine.js';
+import { default as release3 } from '../releases/placement-table/0003-8b6ec8000944.release.js';
 import { TABLE } from './placement-table.table.js';
 
 export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
@@ -38,6 +39,8 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       bundle: '9b35a340e28e',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../placement-table.machine.ts': '3a6352b2',

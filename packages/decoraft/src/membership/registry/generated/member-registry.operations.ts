@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { MemberRegistry as Source } from '../member-registry.machine.js';
+import { default as release3 } from '../releases/member-registry/0003-54c959c7eac5.release.js';
 import { TABLE } from './member-registry.table.js';
 
 export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
@@ -34,6 +35,8 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       bundle: 'dbccc8be1537',
     },
   },
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../member-registry.machine.ts': '7d839a64',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Configuration as Source } from '../configuration.machine.js';
+import { default as release3 } from '../releases/configuration/0003-27c223a593c0.release.js';
 import { TABLE } from './configuration.table.js';
 
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
@@ -14,6 +15,8 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../configuration.machine.ts': '244a94ce',

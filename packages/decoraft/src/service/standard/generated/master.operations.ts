@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Master as Source } from '../master.machine.js';
+import { default as release3 } from '../releases/master/0003-4d1fb77c2d0c.release.js';
 import { TABLE } from './master.table.js';
 
 export const Master: typeof Source = defineOperations(Source, TABLE, {
@@ -14,6 +15,8 @@ export const Master: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
+  releases: [release3],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../master.machine.ts': '6908a5d6',
