@@ -17,9 +17,12 @@ export function blank(item: { text: string }): void;`,
 
 const MACHINE = `import { cmd, index, qry, ref, StateMachine } from 'decoraft';
 import { blank, clone, remember } from 'tools';
+import isMap from 'lodash/isMap.js';
 
 export class Diary extends StateMachine {
   private notes: { text: string; day: Date; photo: Uint8Array }[] = [];
+  private moods = new Map<string, number>();
+  @qry hasMap(): boolean { return isMap(this.moods); }
   @index bySize(): { key: [string, number] } { return { key: ['size', this.notes.length] }; }
   @cmd write(text: string): void { this.notes.push({ text, day: new Date(7), photo: Uint8Array.of(1) }); }
   @qry read() { return clone(this.#latest()); }
@@ -47,6 +50,7 @@ export const open = (cluster) => DiaryClient.entities(cluster, 'diaries').get('a
 interface Diary {
   write(text: string): Promise<void>;
   read(): Promise<unknown>;
+  hasMap(): Promise<boolean>;
   keep(): Promise<void>;
   popKept(): Promise<void>;
   sizes(): Promise<string>;
@@ -99,4 +103,9 @@ it('a query cannot change an object that a library has kept from a command', asy
   await cluster.during(diary.keep());
   await expect(cluster.during(diary.popKept())).rejects.toThrow('kept from an earlier command');
   expect(await cluster.during(diary.read())).toHaveLength(1);
+});
+
+it('lodash recognises the view of a Map', async () => {
+  const { cluster, diary } = await start();
+  expect(await cluster.during(diary.hasMap())).toBe(true);
 });

@@ -24,7 +24,7 @@ export const READ_ONLY: readonly Mutation[] = [
     name: 'read-only: native code compares the proxies of Maps',
     test: READS,
     file: VIEWS,
-    find: 'if (key === Symbol.toStringTag) this.run.needsRealCollections = true;',
+    find: 'if (key === Symbol.toStringTag) this.run.demandCopy(source);',
     replace: '',
   },
   {

@@ -23,6 +23,8 @@ export function createGlobals(): Globals {
   const processMembers = {
     env: { NODE_ENV: 'production', TZ: 'UTC' },
     hrtime: Object.assign((since?: [number, number]) => readHrtime(since), { bigint: readNanoseconds }),
+    // lodash would take its `isMap` and `isSet` from here, which do not recognise the proxies of the state.
+    binding: undefined,
     uptime: () => now() / 1_000,
     getBuiltinModule: (name: string) => adaptImport(name, process.getBuiltinModule(name)),
   };

@@ -17,7 +17,7 @@
  *
  * Code without effects can be repeated. {@link runReadOnly} does that in two rare cases:
  *
- * - Generic code, such as `isDeepStrictEqual`, needs a real Map or Set. In the second run, their views are copies too.
+ * - Generic code, such as `isDeepStrictEqual`, needs a real Map or Set. In the next run, its view is a copy too.
  * - The code has changed a copy. The call fails anyway, and one more run finds the line of that write.
  */
 import {
@@ -77,8 +77,8 @@ export function findLineOfWrite(thrown: unknown): string | undefined {
 export function runReadOnly<Result>(options: ReadOnlyOptions, read: (run: ReadOnlyRun) => Result): Result {
   let run = new ReadOnlyRun(options.observer, PROXIED_COLLECTIONS);
   let ending = run.perform(read);
-  if (run.needsRealCollections) {
-    run = new ReadOnlyRun(options.observer, COPIED_COLLECTIONS);
+  while (run.nextRun) {
+    run = new ReadOnlyRun(options.observer, run.nextRun);
     ending = run.perform(read);
   }
   const refusal = run.refusal ?? run.checkCopies(read);
@@ -92,13 +92,14 @@ type Ending<Value> =
   | { readonly kind: 'threw'; readonly thrown: unknown };
 
 interface RunOptions {
-  readonly copiesCollections: boolean;
+  /** The Maps and Sets whose views are copies. */
+  readonly copied: Pick<Set<object>, 'has'>;
   /** The object whose copy an earlier run has changed. */
   readonly traced?: object;
 }
 
-const PROXIED_COLLECTIONS: RunOptions = { copiesCollections: false };
-const COPIED_COLLECTIONS: RunOptions = { copiesCollections: true };
+const PROXIED_COLLECTIONS: RunOptions = { copied: { has: () => false } };
+const COPIED_COLLECTIONS: RunOptions = { copied: { has: () => true } };
 
 interface Origin {
   readonly source: object;
@@ -109,12 +110,15 @@ interface Origin {
 export class ReadOnlyRun implements Viewer {
   /** `undefined` after the run, because a library may keep a view. */
   observer: ReadObserver | undefined;
-  needsRealCollections = false;
+  /** Set if this run does not count, because native code has received the proxy of a Map or Set. */
+  nextRun: RunOptions | undefined;
   /** The error of the first write. */
   refusal: Error | undefined;
   readonly #options: RunOptions;
   /** By their objects. Created on first use: many queries only read numbers, strings and rows. */
   #views: Map<object, object> | undefined;
+  /** The arguments of {@link demandCopy}. */
+  #demanded: Set<object> | undefined;
   /** The origins of the views that are copies. */
   #copies: Map<object, Origin> | undefined;
   /** Has the line that has received the traced object. Native code may write where no proxy sees it. */
@@ -132,7 +136,8 @@ export class ReadOnlyRun implements Viewer {
     } catch (thrown) {
       rethrowFault(thrown);
       // As in `Map.prototype.get.call(view, key)`.
-      if (findBug(thrown)?.message.includes('incompatible receiver')) this.needsRealCollections = true;
+      const isRejected = findBug(thrown)?.message.includes('incompatible receiver');
+      if (isRejected && this.#options !== COPIED_COLLECTIONS) this.nextRun = COPIED_COLLECTIONS;
       return { kind: 'threw', thrown };
     } finally {
       this.observer = undefined;
@@ -152,6 +157,13 @@ export class ReadOnlyRun implements Viewer {
   findSource(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
     return (this.#copies?.get(value) ?? findView(value))?.source ?? value;
+  }
+
+  /** The second run only copies what the first has demanded. If that is not enough, a third copies all that it reaches. */
+  demandCopy(collection: Collection): void {
+    this.#demanded ??= new Set();
+    this.#demanded.add(collection);
+    this.nextRun = this.#options === PROXIED_COLLECTIONS ? { copied: this.#demanded } : COPIED_COLLECTIONS;
   }
 
   refuse(action: string): never {
@@ -191,7 +203,7 @@ export class ReadOnlyRun implements Viewer {
         return new ArrayView(this, source, place).proxy;
       case 'map':
       case 'set':
-        return this.#options.copiesCollections && source !== this.#options.traced
+        return this.#options.copied.has(source) && source !== this.#options.traced
           ? this.#copyCollection(source as Collection, place)
           : new CollectionView(this, source as Collection, place).proxy;
       case 'date':
@@ -235,8 +247,13 @@ export class ReadOnlyRun implements Viewer {
     }
     // The code may have detached the memory of the copy, which then has no bytes to read.
     if ((copy as ArrayBuffer).byteLength === 0) return (source as ArrayBuffer).byteLength === 0;
-    return areEqualBytes(getBytes(copy), getBytes(source));
+    return haveEqualBytes(getBytes(copy), getBytes(source));
   }
+}
+
+/** For megabytes, the native comparison is many times as fast. Browsers lack it. */
+function haveEqualBytes(one: Uint8Array, other: Uint8Array): boolean {
+  return typeof Buffer === 'function' ? Buffer.compare(one, other) === 0 : areEqualBytes(one, other);
 }
 
 /** A `TypeError`, so that the node reports a bug. It names no key, because the caller may not be allowed to read it. */

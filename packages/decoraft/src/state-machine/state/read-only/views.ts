@@ -11,8 +11,8 @@ export interface ReadObserver {
 /** The run to which views belong. */
 export interface Viewer {
   readonly observer: ReadObserver | undefined;
-  /** Set by a view whose Map or Set is about to reach native code. The result of the run does not count then. */
-  needsRealCollections: boolean;
+  /** Notes that the proxy of a Map or Set is about to reach native code. The result of the run does not count then. */
+  demandCopy(collection: Collection): void;
   /**
    * Converts a value of the state to the value that the code sees.
    *
@@ -216,7 +216,7 @@ export class CollectionView extends View<Collection> {
       return source.size;
     }
     // Generic code, such as `isDeepStrictEqual`, reads the tag before native checks that no proxy passes.
-    if (key === Symbol.toStringTag) this.run.needsRealCollections = true;
+    if (key === Symbol.toStringTag) this.run.demandCopy(source);
     const name = key === Symbol.iterator ? (isMap ? 'entries' : 'values') : key;
     const methods = isMap ? MAP_METHODS : SET_METHODS;
     return methods.get(name) ?? Reflect.get(isMap ? Map.prototype : Set.prototype, key, this.proxy);
