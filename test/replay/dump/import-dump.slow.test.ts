@@ -130,6 +130,21 @@ it('brings a destroyed entity back, and adds no row of another file to a kept on
   );
 });
 
+it('moves the due timers that wait in a mailbox, in their order', async () => {
+  const createMachines = () => ({ club: new Team(), squads: entities(Team) });
+  // The timers wait, because they send to `teams`.
+  const first = await startCluster(() => ({ machines: createMachines() }));
+  for (const seat of ['A1', 'A2']) await call(first.client, 'squads', 'red').run('hold', seat, 0);
+  await call(first.client, 'club').run('hold', 'B1', 0);
+  await expect.poll(() => first.node.raft.replica.messages.status.waiting, { timeout: 20_000 }).toBe(3);
+  await decoraft('dump club squads --to old');
+
+  const { client } = await startCluster(() => ({ machines: { ...createMachines(), teams: entities(Team) } }));
+  expect(await decoraft('import old')).toContain('_timers: 3 created');
+  const readZoo = async () => JSON.stringify(await call(client, 'teams', 'zoo').read('read'));
+  await expect.poll(readZoo, { timeout: 20_000 }).toMatch(/^(?=.*B1).*A1.*A2/);
+});
+
 it('refuses rows without their entity, and a timer without its command', async () => {
   const red = call((await start()).client, 'teams', 'red');
   await Promise.all([red.run('fill', 1), red.run('hold', 'A1', HOUR_MS)]);

@@ -25,6 +25,8 @@ class Sample extends StateMachine {
   flags = new Set();
   moments = [];
   details = null;
+  anything = null;
+  either = 0;
   lines = table<[string, number], { count: number }>();
 
   @qry readLines(): unknown {
@@ -46,6 +48,8 @@ const FIELDS = {
   flags: 'Set<boolean>',
   moments: 'Date[]',
   details: '{ id: bigint; scores: Map<number, number> } | null',
+  anything: 'unknown',
+  either: 'string | number',
   lines: '{ $table: Map<[string, number], { count: number }> }',
 };
 defineOperations(Sample, 'machine Sample\nqry readLines(): unknown', { state: { fields: FIELDS } });
@@ -123,7 +127,12 @@ it('refuses a file whose meaning is in doubt, and quotes none of its values', as
       /row 1: moment: the time has no offset; .*at time zone/,
     ],
     ['samples.json', '[{"_key":', /Malformed JSON/],
-    ['samples.json', '[1]', /samples.json has no rows/],
+    ['samples.json', '[1]', /samples.json, row 1: this is not a complete JSON object/],
+    [
+      'samples.json',
+      '[{"_key":1,"price":9007199254740993},{"_key":2,"price":0.5}]',
+      /row 1: price: a number would lose/,
+    ],
     ['samples.jsonl', '{"_key":1,"moment":"infinity"}', /moment must be a Date/],
     ['samples.jsonl', '{"_key":1,"moment":"2023-02-29 10:00:00+01"}', /moment must be a Date/],
     ['samples.jsonl', '{"_key":1,"grid":[[9007199254740993]]}', /grid: a number would lose/],
@@ -188,4 +197,70 @@ it('sorts the numbers of CSV as numbers, and keeps their spelling', async () => 
     await select(`select '${name}' as _key, list(${name} order by ${name}) as tags from 'numbers.csv'`);
     expect(read(name)).toMatchObject({ tags: [...values, null] });
   }
+});
+
+it('refuses an answer that depends on whether mixed decimals are numbers', async () => {
+  const { read } = await start();
+  workspace.write('p.csv', 'id,n,cost\n1,9.50,10.0\n2,10.5,9.00\n3,100,20\n');
+  for (const query of [
+    "select 1 as _key, max(n) as price from 'p.csv'",
+    "select id as _key from 'p.csv' where n > cost",
+    "select id as _key, n as price from 'p.csv' order by 2 limit 1",
+  ])
+    expect(await select(query)).toMatch(/^1: .*n, cost in p.csv are numbers or texts.*n::double/s);
+  expect(await select('select 1 as _key, max(n) as price from "p.csv"')).toContain('in single quotes');
+  await select("select 'top' as _key, max(n::double) as price from 'p.csv'");
+  expect(read('top')).toMatchObject({ price: 100 });
+  const copy = "select id as _key, n as price, n as exact, now() as moment, uuid() as note from 'p.csv'";
+  expect(await select(copy)).toBe('samples: 3 created\n');
+  expect(read('2')).toMatchObject({ price: 10.5, exact: '10.5' });
+  workspace.write('bad.csv', '_key,note\n1,a\n2,hush,b\n');
+  expect(await select("from 'bad.csv'")).toMatch(/^1: (?!.*hush).*bad.csv:3: this is not valid CSV/s);
+});
+
+it('keeps JSON values apart from texts, also in lists, structs and maps', async () => {
+  const { read } = await start();
+  workspace.write(
+    'a.json',
+    '[{"_key":1,"anything":{"k":1},"either":"x"},{"_key":2,"anything":[true],"either":7}]',
+  );
+  await select("from 'a.json'");
+  expect(read('1')).toMatchObject({ anything: { k: 1 }, either: 'x' });
+  expect(read('2')).toMatchObject({ anything: [true], either: 7 });
+  await select(
+    `select 3 as _key, {a: ['[1]'::json], b: '7'::json, c: '7', d: map {'k': '7'::json}} as anything`,
+  );
+  expect(read('3')).toMatchObject({ anything: { a: [[1]], b: 7, c: '7', d: new Map([['k', 7]]) } });
+});
+
+it('reads JSON like JSON Lines, and lets no query round its numbers', async () => {
+  const { read } = await start();
+  workspace.write('samples.json', '[{"_key":1,\r\n"exact":1.10},{"_key":2,"note":null}]');
+  await decoraft('import samples.json');
+  expect([read('1'), read('2')]).toMatchObject([{ note: 'initial', exact: '1.10' }, { note: null }]);
+  const load = (...values: string[]) => {
+    workspace.write('a.jsonl', values.map((value, at) => `{"_key":"k${at}","n":${value}}\n`).join(''));
+    return select("select _key, n as big from 'a.jsonl'");
+  };
+  for (const values of [['9007199254740993', '0.5'], ['{"k":[0.12345678901234567890123]}'], ['1e999']])
+    expect(await load(...values)).toMatch(/^1: .*a.jsonl: n: a number would lose/s);
+  await load('9007199254740993', '-1');
+  expect(read('k0')).toMatchObject({ big: 9007199254740993n });
+});
+
+it('checks the version and the erasures of each dumped file that a query reads', async () => {
+  await start();
+  await select("select 'ada' as _key");
+  await decoraft('dump samples --to d2');
+  expect(await workspace.run('erase', 'samples/ada', '--force')).toMatchObject({ code: 0 });
+  await decoraft('dump samples --to d1');
+  const queries = ["'d*/sample?.jsonl'", "read_json('d2/' || 'samples.*')"].map(
+    (from) => `select _key from ${from}`,
+  );
+  for (const query of queries) expect(await select(query)).toMatch(/^samples: 1 erased/);
+  workspace.write(
+    'd2/manifest.json',
+    workspace.read('d2/manifest.json').replace('"version": 1', '"version": 2'),
+  );
+  for (const query of queries) expect(await select(query)).toMatch(/^1: .*has version 2 of samples/s);
 });

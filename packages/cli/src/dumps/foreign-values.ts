@@ -41,6 +41,13 @@ export function findDigits(value: unknown): string | undefined {
   return isDecimal ? (value['$decimal'] as string) : undefined;
 }
 
+/** Returns the digits of each {@link Decimal} in a value that a JavaScript number cannot hold. */
+export function listInexactNumbers(value: unknown): readonly string[] {
+  const digits = findDigits(value);
+  if (digits !== undefined) return isExact(digits, Number(digits)) ? [] : [digits];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(listInexactNumbers) : [];
+}
+
 /** Like {@link adaptValue}, for a file in which every cell is a text or empty. */
 export function adaptCsvCell(cell: unknown, type: DeclaredType): unknown {
   const columnType = getColumnType(type);

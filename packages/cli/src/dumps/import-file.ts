@@ -85,6 +85,8 @@ export interface ImportFile {
   readonly format: 'dump' | 'json' | 'select' | 'csv';
   /** The table that the file has, or from which it was selected. */
   readonly dumped?: DumpedTable | undefined;
+  /** All dumped tables that the query has read. A row may stem from any of them. */
+  readonly selected?: readonly DumpedTable[];
 }
 
 export interface Row extends Pick<Item, 'length' | 'place'> {
@@ -124,14 +126,16 @@ export function createFileSource(file: ImportFile, receiver: Receiver): Source {
   const { field, machine } = receiver;
   const readers = new Map<Target, RowReader>();
   async function createReader(pass: Pass, target: Target): Promise<RowReader> {
-    const { dumped, format } = file;
+    const { dumped, format, selected = dumped ? [dumped] : [] } = file;
     const { activated, state } = target.table;
-    const version = dumped ? await getDumpedVersion(dumped, target, pass) : activated.version;
-    if (version !== activated.version)
-      throw new Error(
-        `${dumped!.table.name} has version ${version} of ${machine}, but the cluster runs version ${activated.version}; ` +
-          'import the folder of the dump, which migrates it',
-      );
+    for (const each of selected) {
+      const version = await getDumpedVersion(each, target, pass);
+      if (version !== activated.version)
+        throw new Error(
+          `${each.table.name} has version ${version} of ${machine}, but the cluster runs version ${activated.version}; ` +
+            'import the folder of the dump, which migrates it',
+        );
+    }
     const hasSameLayout = format === 'dump' && dumped?.table.field === field;
     return new RowReader(file, receiver, target, (hasSameLayout && dumped?.table.state) || state!);
   }
@@ -243,11 +247,11 @@ export class RowReader {
   }
 
   #findOrigin(cells: Cells, owner: string | undefined): ImportOrigin | undefined {
-    if (!this.#file.dumped) return undefined;
-    const { manifest, table } = this.#file.dumped;
+    const { dumped, selected = [] } = this.#file;
+    if (!dumped) return undefined;
     return {
-      dumpedMs: manifest.timeMs,
-      machine: table.machine,
+      dumpedMs: Math.min(...[dumped, ...selected].map(({ manifest }) => manifest.timeMs)),
+      machine: dumped.table.machine,
       key: readText(cells, COLUMN.key) ?? '',
       owner,
     };

@@ -14,7 +14,7 @@ import {
   type Receiver,
   type Source,
 } from './import-file.js';
-import { listFiles, quoteText, runSelect } from './select.js';
+import { convertFile, runSelect } from './select.js';
 
 export interface SourcesFlags {
   readonly sql?: string;
@@ -23,6 +23,12 @@ export interface SourcesFlags {
 }
 
 type Context = Invocation<SourcesFlags>;
+
+const CONVERTED_FORMATS: Record<string, ImportFile['format']> = {
+  '.csv': 'csv',
+  '.json': 'json',
+  '.parquet': 'select',
+};
 
 export async function listSources(context: Context, paths: readonly string[]): Promise<readonly Source[]> {
   const { into, sql } = context.options;
@@ -56,18 +62,18 @@ export async function listSources(context: Context, paths: readonly string[]): P
 }
 
 async function openQuery(context: Context, query: string): Promise<Source> {
-  const { options, terminal } = context;
+  const { options } = context;
   if (options.into === undefined) throw new UsageError('--sql needs the receiver of its rows; add --into');
   const receiver = parseReceiver(context, options.into);
+  const { opened, path } = await runSelect(context, query);
   // The version of a dump, and the erasures since, also apply to a selection from its files.
-  const tables = await Promise.all(
-    listFiles(query).map((file) => findDumpedTable(resolve(terminal.cwd, file))),
-  );
-  const dumped = tables.find((each) => each?.table.machine === receiver.machine) ?? tables.find(Boolean);
-  return createFileSource(
-    { path: await runSelect(context, query), label: 'row ', format: 'select', dumped },
-    receiver,
-  );
+  const selected: DumpedTable[] = [];
+  for (const file of opened) {
+    const table = await findDumpedTable(file);
+    if (table) selected.push(table);
+  }
+  const dumped = selected.find(({ table }) => table.machine === receiver.machine) ?? selected[0];
+  return createFileSource({ path, label: 'row ', format: 'select', dumped, selected }, receiver);
 }
 
 async function openFile(context: Context, path: string): Promise<ImportFile> {
@@ -75,12 +81,10 @@ async function openFile(context: Context, path: string): Promise<ImportFile> {
   const extension = parse(path).ext.toLowerCase();
   if (extension === '.duckdb')
     throw new UsageError(`${path} is a database; dump to a folder, and import that`);
+  const format = CONVERTED_FORMATS[extension];
   // JSON Lines are the format of a dump, which needs no DuckDB.
-  if (!['.csv', '.json', '.parquet'].includes(extension)) return { path, label: `${name}:`, format: 'json' };
-  // DuckDB would take these characters for a pattern.
-  const source = quoteText(path.replaceAll(/[*?[]/g, '[$&]'));
-  const selected = await runSelect(context, `FROM ${source}`, { keepsTexts: extension === '.csv' });
-  return { path: selected, label: `${name}, row `, format: extension === '.csv' ? 'csv' : 'select' };
+  if (!format) return { path, label: `${name}:`, format: 'json' };
+  return { path: await convertFile(context, path, extension), label: `${name}, row `, format };
 }
 
 function parseReceiver({ options }: Context, name: string): Receiver {

@@ -1,145 +1,123 @@
 /** Runs the `select` that feeds an import. DuckDB reads the files, so no format needs code or options here. */
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
-import { isPlainObject } from 'decoraft/internal/protocol';
 import { appendFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Invocation } from '../history/history-command.js';
 import { withConnection } from './duckdb.js';
-import { readLines } from './folder.js';
+import {
+  type AmbiguousFile,
+  declareTypes,
+  describeError,
+  EXACT_READERS,
+  quoteText,
+  selectCsvTexts,
+  selectJsonTexts,
+} from './file-readers.js';
 import { type Decimal, parseExactJson } from './foreign-values.js';
 
-const CSV_DIALECT = `header = true, delim = ',', quote = '"', escape = '"', comment = '', skip = 0`;
-
-/**
- * DuckDB reads `from 'users.csv'` with these two functions. Its own versions guess, and so change data without an error:
- * `1.10` becomes 1.1, an empty text becomes NULL, `10:00` gains seconds, and a row that starts with `#` may vanish.
- */
-const EXACT_READERS = `
-  CREATE MACRO read_csv_auto(path) AS TABLE
-    FROM read_csv(path, ${CSV_DIALECT}, allow_quoted_nulls = false, hive_partitioning = false,
-      all_varchar = true, types = coalesce(getvariable(path), ['VARCHAR']));
-  CREATE MACRO read_json_auto(path) AS TABLE
-    FROM read_json(path, format = 'auto', hive_partitioning = false,
-      columns = coalesce(getvariable(path), error(getvariable('error of ' || path))))`;
-
-export const quoteText = (text: string): string => `'${text.replaceAll("'", "''")}'`;
-
-/** Returns the paths of the CSV and JSON files that a query names. */
-export function listFiles(query: string): readonly string[] {
-  const paths = query.matchAll(/'((?:[^'\n]|'')+\.(?:csv|jsonl?|ndjson)(?:\.gz|\.zst)?)'/gi);
-  return Array.from(paths, ([, path]) => path!.replaceAll("''", "'"));
-}
-
-/**
- * Returns a temporary file with the result as JSON Lines. An import reads its rows twice, and they must not differ.
- *
- * @param options With `keepsTexts`, no column of CSV becomes a number. That saves reading the file twice.
- */
+/** Returns the path of the result as JSON Lines, and the paths of all files that the query has opened. */
 export async function runSelect(
   invocation: Invocation<object>,
   query: string,
-  { keepsTexts = false } = {},
+): Promise<{ path: string; opened: readonly string[] }> {
+  let opened: readonly string[] = [];
+  const path = await writeRows(invocation, JSON.stringify, async (connection) => {
+    const ambiguous = await declareTypes(connection, query);
+    const seed = Math.random();
+    const run = async (table: string): Promise<void> => {
+      // Two runs must have the same order of rows and the same random numbers. The transaction fixes the time.
+      if (ambiguous.length > 0) await connection.run(`SET threads = 1; SELECT setseed(${seed})`);
+      await connection.run(`CREATE TABLE ${table} AS\n${query}`);
+    };
+    // The text of a query does not tell its files: it may have patterns, or compute a path.
+    await connection.run("CALL enable_logging('FileSystem', storage = 'memory'); BEGIN");
+    await run('_rows');
+    const log = await connection.runAndReadAll(
+      "SELECT DISTINCT path FROM duckdb_logs_parsed('FileSystem') ORDER BY path",
+    );
+    opened = log.getRows().map(([file]) => resolve(file as string));
+    if (ambiguous.length > 0) await checkAmbiguity(connection, ambiguous, run);
+    await connection.run('COMMIT');
+  });
+  return { path, opened };
+}
+
+/** Returns the path of a file's rows as JSON Lines. No value of CSV or JSON passes through a type of SQL. */
+export function convertFile(
+  invocation: Invocation<object>,
+  path: string,
+  extension: string,
+): Promise<string> {
+  // DuckDB would take these characters for a pattern.
+  const file = path.replaceAll(/[*?[]/g, '[$&]');
+  const write = (query: string, toLine: ToLine = JSON.stringify) =>
+    writeRows(invocation, toLine, (connection) => connection.run(`CREATE TABLE _rows AS ${query}`));
+  if (extension === '.json')
+    return write(selectJsonTexts(file), ({ json }) => String(json).replaceAll('\n', ' '));
+  return write(extension === '.csv' ? selectCsvTexts(file) : `FROM ${quoteText(file)}`);
+}
+
+type ToLine = (row: Record<string, unknown>) => string;
+
+/**
+ * Returns a temporary file. An import reads its rows twice, and they must not differ.
+ *
+ * @param createRows Creates `_rows`. That is a table, because it may exceed the memory.
+ */
+async function writeRows(
+  invocation: Invocation<object>,
+  toLine: ToLine,
+  createRows: (connection: DuckDb.DuckDBConnection) => Promise<unknown>,
 ): Promise<string> {
   const { createTemporaryDirectory, signal, terminal } = invocation;
   const folder = await createTemporaryDirectory();
   const path = join(folder, 'rows.jsonl');
   await withConnection(invocation, { path: join(folder, 'import.duckdb') }, async (connection, library) => {
     await connection.run(`SET file_search_path = ${quoteText(terminal.cwd)}; ${EXACT_READERS}`);
-    for (const file of keepsTexts ? [] : listFiles(query)) await declareTypes(connection, file);
-    // A table, because it may exceed the memory.
-    await connection.run(`CREATE TABLE _rows AS\n${query}`).catch(async (thrown: unknown) => {
+    await createRows(connection).catch(async (thrown: unknown) => {
+      // A failed transaction, if there is one, would refuse the queries that describe the error.
+      await connection.run('ROLLBACK').catch(() => undefined);
       throw new Error(await describeError(connection, getErrorMessage(thrown), terminal.cwd));
     });
     const result = await connection.stream('FROM _rows');
+    const names = result.columnNames();
+    // The library's own conversion takes the types of the vectors, which do not tell JSON from other texts.
+    const types = result.columnTypes();
+    const convert = createConverter(library);
+    const toCells = (row: readonly DuckDb.DuckDBValue[]) =>
+      Object.fromEntries(row.map((value, at) => [names[at]!, convert(value, types[at]!, convert)]));
     await appendFile(path, '');
-    for await (const rows of result.yieldConvertedRowObjects(createConverter(library))) {
+    for await (const rows of result.yieldRows()) {
       signal.throwIfAborted();
-      await appendFile(path, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
+      await appendFile(path, rows.map((row) => `${toLine(toCells(row))}\n`).join(''));
     }
   });
   return path;
 }
 
-/** Passes the types of a file's columns to {@link EXACT_READERS}. */
-async function declareTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<void> {
-  const findTypes = /\.csv(?:\.gz|\.zst)?$/i.test(file) ? findCsvTypes : findJsonTypes;
-  const set = (name: string, value: string) =>
-    connection.run(`SET VARIABLE "${name.replaceAll('"', '""')}" = ${value}`);
-  try {
-    await set(file, await findTypes(connection, file));
-  } catch (thrown) {
-    // The text need not be a file, or the query may read it with its own options.
-    await set(`error of ${file}`, quoteText(getErrorMessage(thrown)));
-  }
-}
-
-/** Numbers must sort and add up as numbers. A column only gets such a type if that prints each of its texts again. */
-async function findCsvTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<string> {
-  const cell = 'COLUMNS(*)';
-  const scale = `length(split_part(${cell}, '.', 2))`;
-  const found = await connection.runAndReadAll(`
-    SELECT CASE
-      WHEN bool_and(${cell} SIMILAR TO '0|-?[1-9][0-9]{0,17}') THEN 'BIGINT'
-      WHEN bool_and(${cell} SIMILAR TO '0|-?[1-9][0-9]{0,37}') THEN 'HUGEINT'
-      WHEN bool_and(${cell} SIMILAR TO '-?(0|[1-9][0-9]{0,19})[.][0-9]{1,18}' AND ${cell} NOT SIMILAR TO '-[0.]+')
-        AND min(${scale}) = max(${scale}) THEN 'DECIMAL(38, ' || max(${scale}) || ')'
-      WHEN bool_and(${cell} SIMILAR TO '[-+.e0-9]+' AND ${cell} NOT SIMILAR TO '-?[0-9]{16,}'
-        AND ${cell} = coalesce(regexp_replace(try_cast(${cell} AS DOUBLE)::VARCHAR, '[.]0$', ''), '')) THEN 'DOUBLE'
-      ELSE 'VARCHAR'
-    END FROM ${quoteText(file)}`);
-  return `[${found
-    .getRows()[0]!
-    .map((type) => quoteText(type as string))
-    .join()}]`;
-}
-
-/** Takes the types from all rows. An object stays JSON, because a struct would add the properties of other rows. */
-async function findJsonTypes(connection: DuckDb.DuckDBConnection, file: string): Promise<string> {
-  const found = await connection.runAndReadAll(
-    `SELECT json_group_structure(json) FROM read_json_objects(${quoteText(file)}, format = 'auto')`,
-  );
-  const toType = (structure: unknown): string => {
-    if (Array.isArray(structure)) return `${toType(structure[0])}[]`;
-    if (structure === 'UBIGINT') return 'HUGEINT';
-    return isPlainObject(structure) || structure === 'NULL' ? 'JSON' : String(structure);
-  };
-  const [row] = [JSON.parse(found.value(0, 0) as string) as unknown].flat();
-  if (!isPlainObject(row))
-    throw new Error(`${file} has no rows; write one object per line, or an array of objects`);
-  const columns = Object.entries(row).map(
-    ([name, structure]) => `${quoteText(name)}: '${toType(structure)}'`,
-  );
-  return `{${columns.join()}}`;
-}
-
-/** DuckDB's errors about CSV quote the row, which may have a secret, and suggest options that skip rows. */
-async function describeError(
+/** `1.10` may be a price or a version. Refuses a query whose answer depends on that, as that of `max` does. */
+async function checkAmbiguity(
   connection: DuckDb.DuckDBConnection,
-  message: string,
-  cwd: string,
-): Promise<string> {
-  const unsniffed = /Error when sniffing file "(.*)"/.exec(message)?.[1];
-  const file = unsniffed ?? /^ {2}file = (.*)/m.exec(message)?.[1];
-  if (file === undefined || message.startsWith('Conversion Error')) return message;
-  const details = unsniffed
-    ? await readWithoutSniffing(connection, resolve(cwd, file)).catch(getErrorMessage)
-    : message;
-  const line = /CSV Error on Line: (\d+)/.exec(details ?? '')?.[1];
-  return (
-    `${line ? `${file}:${line}` : file}: this is not valid CSV; it must be UTF-8, close its quotes, ` +
-    'have as many commas in each row as in the header, and end all lines alike, with LF or with CRLF'
-  );
-}
-
-/** Throws an error with the number of the bad line. */
-async function readWithoutSniffing(connection: DuckDb.DuckDBConnection, path: string): Promise<undefined> {
-  for await (const header of readLines(path)) {
-    const columns = header.text.split(',').map((_, at) => `c${at}: 'VARCHAR'`);
-    const options = `${CSV_DIALECT}, auto_detect = false, columns = {${columns.join()}}`;
-    await connection.run(`SELECT count(COLUMNS(*)) FROM read_csv(${quoteText(path)}, ${options})`);
-    return;
+  files: readonly AmbiguousFile[],
+  run: (table: string) => Promise<void>,
+): Promise<void> {
+  async function hasSameAnswer(): Promise<boolean> {
+    for (const file of files) await file.declareNumbers();
+    await run('_numbers');
+    await connection.run('CREATE TABLE _texts AS FROM _numbers LIMIT 0; INSERT INTO _texts FROM _rows');
+    const differences = await connection.runAndReadAll(
+      '(FROM _texts EXCEPT ALL FROM _numbers) UNION ALL (FROM _numbers EXCEPT ALL FROM _texts) LIMIT 1',
+    );
+    return differences.currentRowCount === 0;
   }
+  if (await hasSameAnswer().catch(() => false)) return;
+  const places = files.map(({ columns, file }) => `${columns.join(', ')} in ${file}`).join(' and ');
+  const { columns, file } = files[0]!;
+  throw new Error(
+    `the result depends on whether the values of ${places} are numbers or texts; cast numbers, as in ${columns[0]!}::double, ` +
+      `or read texts with read_csv(${quoteText(file)}, comment = '', all_varchar = true, allow_quoted_nulls = false)`,
+  );
 }
 
 /** The values become the input of `adaptValue`. A time without a zone stays a text, which that refuses for a Date. */

@@ -136,7 +136,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: an empty text of CSV becomes NULL',
-    file: 'packages/cli/src/dumps/select.ts',
+    file: 'packages/cli/src/dumps/file-readers.ts',
     find: 'allow_quoted_nulls = false',
     replace: 'allow_quoted_nulls = true',
     test: IMPORT_SELECT,
