@@ -3,7 +3,7 @@ import { cmd, qry, StateMachine, table } from 'decoraft';
 import { DIFFERING_STATES } from 'decoraft/internal/protocol';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities, takeBackup } from 'decoraft/server';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openArchive } from '../../../packages/decoraft/src/archive/index.js';
 import { findProblems } from '../../../packages/decoraft/src/console/index.js';
 import { call, type Caller } from '../../rigs/swarm/feature.js';
@@ -194,6 +194,60 @@ describe('a damaged leader', () => {
     await cluster.pass(2_000, 25);
     await administer((admin) => admin.acceptState(index, 'b'));
     await expectHealed(PINNED, ['a', 'c']);
+  });
+});
+
+describe('a copy for which no other member has reported', () => {
+  /** Copies the state of `a` to `c`. Then `b` restarts from a snapshot after that comparison. */
+  async function copyUnchecked(beforeCopy?: () => void): Promise<void> {
+    await start('a single machine', {}, 0);
+    await cluster.stopNode('c');
+    await pin();
+    await cluster.pass(300);
+    vi.spyOn(getNode('b').replica.checks, 'takeView').mockReturnValue(undefined);
+    beforeCopy?.();
+    await compare();
+    await cluster.startNode('c');
+    await cluster.until('c has the copy', () => show('c') === show('a'));
+    await cluster.pass(500);
+    for (const id of ['a', 'b', 'c']) await cluster.during(getNode(id).snapshots.renew());
+    await crash('b');
+    await cluster.pass(500);
+  }
+
+  it('does not outvote the last intact node, also after restarts', async () => {
+    await copyUnchecked(() => damage('a'));
+    await crash('a', 'c');
+    await cluster.leadBy('a');
+    await compare();
+    await cluster.pass(3_000, 25);
+    expect(show('b')).toBe(PINNED);
+    const { index } = await untilDisputed();
+    await administer((admin) => admin.acceptState(index, 'b'));
+    await expectHealed(PINNED, ['a', 'c']);
+  });
+
+  it('is confirmed later, and then outvotes damage', async () => {
+    await copyUnchecked();
+    await cluster.pass(30_000, 50);
+    damage('b');
+    await compare();
+    await expectHealed(PINNED, ['b']);
+  });
+
+  it.each(['a', 'd', 'e'])('outvotes damage of %s if all members are copies of one', async (id) => {
+    await start('a single machine', {}, 0);
+    for (const each of ['b', 'c']) {
+      await administer((admin) => admin.remove(each));
+      await cluster.stopNode(each);
+    }
+    await compare();
+    await Promise.all(['d', 'e'].map((each) => cluster.joinNode(each)));
+    await cluster.until('all vote', () => getNode('a').voters.length === 3);
+    await cluster.pass(500);
+    damage(id);
+    await compare();
+    await expectHealed(POSTED, [id]);
   });
 });
 

@@ -179,6 +179,8 @@ export interface StateCheckProposal {
   readonly learners: readonly string[];
   /** Set to compare only one earlier read of the leader, in place of the whole states. */
   readonly read?: StateRead | undefined;
+  /** Set if a server is about to copy the state of another one. The recipient is not among {@link nodes}. */
+  readonly copy?: { readonly source: string; readonly recipient: string } | undefined;
 }
 
 /** Proposed by each server: its reply to a {@link StateCheckProposal}. */
@@ -385,6 +387,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       writeTexts(writer, proposal.learners);
       writer.u8(proposal.read ? 1 : 0);
       if (proposal.read) writeStateRead(writer, proposal.read);
+      writer.u8(proposal.copy ? 1 : 0);
+      if (proposal.copy) writer.text(proposal.copy.source).text(proposal.copy.recipient);
       return writer.finish();
     case 'reject-states':
       writeTexts(writer.u53(proposal.index), proposal.nodes);
@@ -493,6 +497,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         nodes: readTexts(reader),
         learners: readTexts(reader),
         ...(reader.u8() === 1 && { read: readStateRead(reader) }),
+        ...(reader.u8() === 1 && { copy: { source: reader.text(), recipient: reader.text() } }),
       };
     case 'reject-states':
       return { kind, index: reader.u53(), nodes: readTexts(reader) };

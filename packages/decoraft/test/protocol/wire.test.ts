@@ -57,7 +57,7 @@ const proposals: readonly Proposal[] = [
       { position: { index: 1, ordinal: 0 }, subscriptions: [] },
     ],
   },
-  { kind: 'state-check', nodes: ['a', 'b'], learners: ['b'] },
+  { kind: 'state-check', nodes: ['a', 'b'], learners: ['b'], copy: { source: 'a', recipient: 'c' } },
   { kind: 'state-check', nodes: [], learners: [], read: { index: 7, machine, place: 2 ** 52, value: 9 } },
   { kind: 'reject-states', index: 7, nodes: ['a'] },
   { kind: 'advance-time' },

@@ -80,8 +80,15 @@ export const VERIFICATION: readonly Mutation[] = [
   {
     name: 'healing: a recipient votes for its copy',
     file: `${SOURCES}/host/snapshots/divergence.ts`,
-    find: '.filter((id) => id !== recipient)',
+    find: '.filter((id) => id !== copy?.recipient)',
     replace: '',
+    test: damageTest,
+  },
+  {
+    name: 'healing: an unconfirmed copy outvotes the intact node',
+    file: `${SOURCES}/state-machine/features/checks/comparisons.ts`,
+    find: 'collectOrigins(side, copies)',
+    replace: 'collectOrigins(side, [])',
     test: damageTest,
   },
   {

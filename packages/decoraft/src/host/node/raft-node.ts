@@ -159,9 +159,9 @@ export class RaftNode implements NodeView {
 
     // The replicated state.
     const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
-    const checker = new DivergenceChecker({ ...background, verification });
-    this.checker = checker;
     const isWell = (id: string): boolean => health.getCondition(id) === 'well';
+    const checker = new DivergenceChecker({ ...background, verification, isWell });
+    this.checker = checker;
     this.copyGuard = new CopyGuard({ ...common, checker, verification, isWell });
     const receiver = new SnapshotReceiver({ ...common, step: (message): void => driver.step(message) });
     const transfers = new SnapshotSender({

@@ -46,7 +46,7 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     const node = getLeaderNode(host);
     const { member, recipient } = decodeValue(payload) as ComparisonRequest;
     checkSender(node, member, call);
-    return encodeValue(await node.checker.compare(recipient));
+    return encodeValue(await node.checker.compare(recipient, member.id));
   }
 
   async function accept(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {

@@ -12,6 +12,7 @@ import {
   encodeProposal,
   GROUP_METHOD,
   type MachineHash,
+  type StateCheckProposal,
   type StateHashesProposal,
   type StateRead,
 } from '../../protocol/index.js';
@@ -30,8 +31,8 @@ import type { MemberIdentity } from './snapshot-messages.js';
 const MAX_ATTEMPTS = 4;
 /** Each open view holds memory. */
 const MAX_OPEN_VIEWS = 8;
-/** The time between the comparisons during a dispute, which a restart or the removal of a member may have ended. */
-const DISPUTE_INTERVAL_MS = 30_000;
+/** The time between the comparisons that may end a dispute or confirm a copy. */
+const REPEAT_INTERVAL_MS = 30_000;
 
 /** The request of `GROUP_METHOD.compareStates`. */
 export interface ComparisonRequest {
@@ -58,6 +59,8 @@ export interface DivergenceCheckerOptions {
     readonly comparisons: Comparisons;
     findReadValue(read: StateRead): number | undefined;
   };
+  /** See `CopyGuardOptions.isWell`. */
+  readonly isWell: (id: string) => boolean;
   readonly settings: HostSettings;
   readonly ports: HostPorts;
   readonly yieldToEventLoop: YieldToEventLoop;
@@ -103,23 +106,28 @@ export class DivergenceChecker {
 
   /** Must be called on every tick. */
   tick(): void {
-    const { group, node, ports, verification } = this.#options;
+    const { group, isWell, node, ports, verification } = this.#options;
     this.#reportReads();
-    if (!verification.comparisons.dispute || !node.isLeader) return;
-    const intervalMs = DISPUTE_INTERVAL_MS * getIntervalFactor(group.snapshotBytes);
+    if (!node.isLeader) return;
+    const { copies, dispute } = verification.comparisons;
+    const canConfirm =
+      copies.length > 0 && getMemberIds(group.configuration).every((id) => id === node.id || isWell(id));
+    if (!dispute && !canConfirm) return;
+    const intervalMs = REPEAT_INTERVAL_MS * getIntervalFactor(group.snapshotBytes);
     if (ports.clock.monotonicMs() >= this.#proposedAtMs + intervalMs) void this.#proposeCheck();
   }
 
   /**
    * Makes the leader start a comparison. Returns its index; 0 if none has started. Never rejects.
    *
-   * @param recipient A member that is about to copy a state, and so takes no part.
+   * @param recipient A member that is about to copy the state of `source`, and so takes no part.
    */
-  async compare(recipient: string | undefined): Promise<number> {
+  async compare(recipient: string | undefined, source: string = this.#options.node.id): Promise<number> {
     const { group, node, settings, verification } = this.#options;
     const hasWitness = getMemberIds(group.configuration).some((id) => id !== node.id && id !== recipient);
     if (settings.stateCheckEntries === 0 || !hasWitness || verification.comparisons.dispute) return 0;
-    if (node.isLeader) return this.#proposeCheck(recipient);
+    if (node.isLeader)
+      return this.#proposeCheck(recipient === undefined ? {} : { copy: { source, recipient } });
     const request: ComparisonRequest = {
       member: { cluster: node.cluster, disk: node.disk, id: node.id },
       recipient,
@@ -136,7 +144,7 @@ export class DivergenceChecker {
     const isOpen = verification.comparisons.open.some(
       (each) => each.read?.place === read.place && each.awaited.includes(member),
     );
-    if (node.isLeader && !isOpen) await this.#proposeCheck(undefined, read);
+    if (node.isLeader && !isOpen) await this.#proposeCheck({ read });
   }
 
   /** A node that has diverged never applies the entry of such a comparison, so this does not wait for it. */
@@ -213,16 +221,16 @@ export class DivergenceChecker {
     return group.replica.checks.countAhead(index, node.id);
   }
 
-  async #proposeCheck(recipient?: string, read?: StateRead): Promise<number> {
+  async #proposeCheck({ copy, read }: Pick<StateCheckProposal, 'copy' | 'read'> = {}): Promise<number> {
     const { group, node, ports, proposeOwn } = this.#options;
-    const ids = getMemberIds(group.configuration).filter((id) => id !== recipient);
+    const ids = getMemberIds(group.configuration).filter((id) => id !== copy?.recipient);
     // The order of the turns, see `SnapshotTurn`.
     const nodes = [...ids.filter((id) => id === node.id), ...ids.filter((id) => id !== node.id)];
     const learners = nodes.filter((id) => !node.voters.some((voter) => voter === id));
     this.#isProposing = true;
     this.#proposedAtMs = ports.clock.monotonicMs();
     try {
-      return (await proposeOwn({ kind: 'state-check', nodes, learners, read })).index;
+      return (await proposeOwn({ kind: 'state-check', nodes, learners, read, copy })).index;
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
       ports.logger.log('debug', 'could not start a comparison of states', { reason });

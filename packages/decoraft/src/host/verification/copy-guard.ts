@@ -24,6 +24,7 @@ interface CopyGuardOptions {
 /**
  * Compares the state of this node with the other members before a snapshot leaves it, for a member or for a backup.
  * If no other member can report, the snapshot leaves anyway, because the group may need its recipient for a quorum.
+ * The log then names the copy, so that it cannot outvote an intact member.
  */
 export class CopyGuard {
   readonly #options: CopyGuardOptions;
@@ -52,9 +53,24 @@ export class CopyGuard {
 
   #isCompared(index: number, recipient: string | undefined): boolean {
     const { latest } = this.#options.checker;
+    if (recipient !== undefined && !this.#isWitnessedOrLogged(recipient)) return false;
     if (index === this.#savedIndex || index === latest?.index) return true;
     // The recipient would reach a later comparison with its copy, and vote for it.
     return latest !== undefined && index < latest.index && !latest.nodes.some((id) => id === recipient);
+  }
+
+  /** Whether an independent member has reported for the last comparison, or else the log already names this copy. */
+  #isWitnessedOrLogged(recipient: string): boolean {
+    const {
+      checker: { latest },
+      node,
+      verification: { comparisons },
+    } = this.#options;
+    if (!latest) return false;
+    const awaited = comparisons.find(latest.index)?.awaited ?? [];
+    const reported = latest.nodes.filter((id) => !awaited.includes(id));
+    const isWitnessed = reported.includes(node.id) && !comparisons.haveOneOrigin(reported);
+    return isWitnessed || comparisons.haveOneOrigin([node.id, recipient]);
   }
 
   async #compare(index: number, recipient: string | undefined): Promise<void> {

@@ -7,6 +7,7 @@
  * - A member that differs from a majority of the voters is *rejected*, also if it leads.
  * - A difference without such a majority is a *dispute*. A late report of the same comparison can decide it, and so can
  *   an operator. The majority of a later comparison cannot, because it may include copies of the damaged state.
+ * - A member and its copies are no majority by themselves, until an independent member has agreed with one of them.
  */
 import type {
   ComparisonProposal,
@@ -21,11 +22,22 @@ const MAX_COMPARISONS = 16;
 
 type Report = Pick<StateHashesProposal, 'digest' | 'hashes' | 'node'>;
 
+/** A copied state with which no independent member has agreed yet. */
+interface UnconfirmedCopy {
+  /** The comparison before the copy. */
+  readonly index: number;
+  readonly recipient: string;
+  /** Its source; or the origin of the source, if that is an unconfirmed copy too. */
+  readonly origin: string;
+}
+
 /** A comparison that lacks a report, or has a difference. */
 interface Comparison extends Pick<StateCheckProposal, 'read'> {
   /** The entry that has started it. */
   readonly index: number;
   readonly voters: readonly string[];
+  /** As of its start, because a later agreement may only mean that the damage is gone. */
+  readonly copies: readonly UnconfirmedCopy[];
   /** The members that may still report. */
   awaited: readonly string[];
   reports: readonly Report[];
@@ -81,18 +93,27 @@ export type Finding =
 /** A pure function of the log. Snapshots store it, so that no restart forgets a difference. */
 export class Comparisons {
   /** The oldest first. */
-  open: readonly Comparison[];
+  open: readonly Comparison[] = [];
+  copies: readonly UnconfirmedCopy[] = [];
   /** The oldest difference that is not decided. */
   dispute: Difference | undefined;
 
   /** @param bytes The result of {@link encode}. */
   constructor(bytes?: Uint8Array) {
-    this.open = bytes ? (JSON.parse(new TextDecoder().decode(bytes)) as Comparison[]) : [];
+    if (bytes)
+      [this.open, this.copies] = JSON.parse(new TextDecoder().decode(bytes)) as [
+        Comparison[],
+        UnconfirmedCopy[],
+      ];
     [this.dispute] = this.open.flatMap(listDifferences);
   }
 
+  get isEmpty(): boolean {
+    return this.open.length === 0 && this.copies.length === 0;
+  }
+
   encode(): Uint8Array {
-    return new TextEncoder().encode(JSON.stringify(this.open));
+    return new TextEncoder().encode(JSON.stringify([this.open, this.copies]));
   }
 
   find(index: number): Comparison | undefined {
@@ -106,6 +127,11 @@ export class Comparisons {
     return reports.filter((other) => own && areEqual(own, other)).map((report) => report.node);
   }
 
+  /** Whether unconfirmed copies link all these members, so that their agreement proves nothing. */
+  haveOneOrigin(nodes: readonly string[]): boolean {
+    return collectOrigins(nodes, this.copies).size === 1;
+  }
+
   /** Takes the entry `index`. Returns what is new since the last one. */
   apply(index: number, proposal: ComparisonProposal): readonly Finding[] {
     const findings: Finding[] = [];
@@ -117,11 +143,19 @@ export class Comparisons {
     return findings;
   }
 
-  #begin(index: number, { learners, nodes, read }: StateCheckProposal): void {
+  #begin(index: number, { copy, learners, nodes, read }: StateCheckProposal): void {
     // All other members have been removed, or are about to copy a state.
     this.#keepMembers((node) => nodes.includes(node));
+    this.copies = this.copies.filter(({ recipient }) => nodes.includes(recipient));
+    if (copy)
+      this.copies = [
+        ...this.copies,
+        { index, recipient: copy.recipient, origin: getOrigin(copy.source, this.copies) },
+      ];
+    // No other state is left that the copies could outvote, as in a group that has grown from one member.
+    if (this.haveOneOrigin(nodes)) this.copies = [];
     const voters = nodes.filter((node) => !learners.includes(node));
-    this.open = [...this.open, { index, read, voters, awaited: nodes, reports: [] }];
+    this.open = [...this.open, { index, read, voters, copies: this.copies, awaited: nodes, reports: [] }];
   }
 
   #addReport({ digest, hashes, index, node }: StateHashesProposal): void {
@@ -131,8 +165,12 @@ export class Comparisons {
     comparison.reports = [...comparison.reports, { node, digest, hashes }];
     if (comparison.read) return;
 
-    // A restart or a command may have replaced the damaged value.
     const equal = this.listEqual(index, node);
+    const origins = collectOrigins(equal, comparison.copies);
+    if (origins.size > 1)
+      this.copies = this.copies.filter((copy) => copy.index > index || !origins.has(copy.origin));
+
+    // A restart or a command may have replaced the damaged value.
     const isOutdated = (earlier: Comparison): boolean => {
       const differing = listDifferences(earlier).flatMap(({ nodes }) => nodes);
       if (differing.length === 0) return comparison.awaited.length === 0;
@@ -185,15 +223,24 @@ export class Comparisons {
 
 const getStateIndex = ({ index, read }: Comparison): number => read?.index ?? index;
 
+function getOrigin(node: string, copies: readonly UnconfirmedCopy[]): string {
+  return copies.find(({ recipient }) => recipient === node)?.origin ?? node;
+}
+
+function collectOrigins(nodes: readonly string[], copies: readonly UnconfirmedCopy[]): ReadonlySet<string> {
+  return new Set(nodes.map((node) => getOrigin(node, copies)));
+}
+
 function areEqual(one: Report, other: Report): boolean {
   return one.digest === other.digest && compareMachines([one, other]).length === 0;
 }
 
-function listDifferences({ index, reports, voters }: Comparison): readonly Difference[] {
+function listDifferences(comparison: Comparison): readonly Difference[] {
+  const { index, reports } = comparison;
   const digests = new Set(reports.map(({ digest }) => digest));
   return [...digests]
     .flatMap((digest) => compareMachines(reports.filter((report) => report.digest === digest)))
-    .map(([machine, nodes]) => ({ index, machine, nodes, minority: findMinority(nodes, voters) }));
+    .map(([machine, nodes]) => ({ index, machine, nodes, minority: findMinority(nodes, comparison) }));
 }
 
 /** Returns the machines that differ among the members that host them. */
@@ -205,10 +252,12 @@ function compareMachines(reports: readonly Report[]): readonly [MachineId, reado
   return [...byMachine].filter(([, nodes]) => nodes.some(({ hash }) => hash !== nodes[0]!.hash));
 }
 
-function findMinority(nodes: readonly NodeHash[], voters: readonly string[]): readonly string[] {
-  // A single voter is not more credible than its learner.
-  const quorum = Math.max(2, Math.floor(voters.length / 2) + 1);
-  const votes = nodes.filter(({ node }) => voters.includes(node)).map(({ hash }) => hash);
-  const winner = votes.find((hash) => votes.filter((other) => other === hash).length >= quorum);
+function findMinority(nodes: readonly NodeHash[], { copies, voters }: Comparison): readonly string[] {
+  const votes = nodes.filter(({ node }) => voters.includes(node));
+  const winner = votes.find(({ hash }) => {
+    const side = votes.filter((vote) => vote.hash === hash).map(({ node }) => node);
+    // A single voter is not more credible than its learner, and its copies add nothing to that.
+    return side.length > voters.length / 2 && collectOrigins(side, copies).size > 1;
+  })?.hash;
   return winner === undefined ? [] : nodes.filter(({ hash }) => hash !== winner).map(({ node }) => node);
 }

@@ -18,7 +18,7 @@ export class StateChecks implements Feature {
   };
   readonly section: Section = {
     name: 'comparisons',
-    save: () => (this.comparisons.open.length > 0 ? { head: this.comparisons.encode() } : undefined),
+    save: () => (this.comparisons.isEmpty ? undefined : { head: this.comparisons.encode() }),
     decode: (data) => {
       const comparisons = new Comparisons(data?.head);
       return () => (this.comparisons = comparisons);
