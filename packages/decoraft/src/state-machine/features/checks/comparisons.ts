@@ -7,7 +7,7 @@
  * - A member that differs from a majority of the voters is *rejected*, also if it leads.
  * - A difference without such a majority is a *dispute*. A late report of the same comparison can decide it, and so can
  *   an operator. The majority of a later comparison cannot, because it may include copies of the damaged state.
- * - A member and its copies are no majority by themselves, until an independent member has agreed with one of them.
+ * - A member and its copies cannot outvote another member, until an independent one has agreed with them.
  */
 import type {
   ComparisonProposal,
