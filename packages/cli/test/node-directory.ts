@@ -36,7 +36,8 @@ async function assembleTextNode(node: NodeOptions): Promise<DecoraftNode> {
       id,
       peers,
       machines,
-      settings: { snapshotTailEntries: 5 },
+      // On a busy host, slow commands would cause a snapshot, which removes segments.
+      settings: { snapshotTailEntries: 5, snapshotApplyMs: 600_000 },
       onFatal: () => undefined,
       ...(seeds && { join: seeds }),
     },
