@@ -106,6 +106,21 @@ describe.each([
     expect(await Promise.all(freed)).toEqual([false, false, true, true]);
   });
 
+  it('charges a user for her imported timers, so that they can end', async () => {
+    const source = team(await start());
+    for (const seat of ['A1', 'A2', 'A3']) await source.run('hold', seat, HOUR_MS);
+    await decoraft('dump --to old');
+    const quotas = { entities: 9, storedBytes: 1e6, timers: 9, messages: 9, heapBytes: 1e9, diskBytes: 1e9 };
+    edit('old/_timers.jsonl', /(?<="principal":)\{.*?\}/g, JSON.stringify({ id: 'ada', roles: [], quotas }));
+    edit('old/_timers.jsonl', /(?<=\["A1"\],"due":")\d+/, '2001');
+
+    const second = await start();
+    await decoraft('import old');
+    const readZoo = () => call(second.client, 'teams', 'zoo').read('read');
+    await expect.poll(readZoo).toMatchObject({ log: ['A1 of ada'] });
+    for (const seat of ['A2', 'A3']) expect(await team(second).run('free', seat)).toBe(true);
+  });
+
   it('lets no ID from another file cancel a new timer', async () => {
     const red = team(await start());
     workspace.write(`${machine}.jsonl`, JSON.stringify({ _key: key, holds: { A1: 1 } }));

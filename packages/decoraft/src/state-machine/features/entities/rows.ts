@@ -138,7 +138,8 @@ export class EntityRows {
 
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
     if (before.entries !== after.entries) this.#indexer.update(key, before.entries, after.entries);
-    if (before.meter ?? after.meter)
+    // An imported entity has the timers of users, but no meter.
+    if (before.meter || after.meter || before.timers !== after.timers)
       for (const [user, change] of compareUsage(before, after)) this.#addUsage(user, change);
     if (before.timers !== after.timers) {
       this.timerCount += after.timers.length - before.timers.length;
