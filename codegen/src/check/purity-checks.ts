@@ -22,11 +22,19 @@ export function checkEffects({ effects, members, name = '' }: MachineModel): rea
     const { entry, kind, position, text } = effect;
     const place = { position, subject: `${name}.${entry.name}` };
     const detail = `${EFFECT_MESSAGES[kind]}: \`${text}\`${describePath(name, effect)}`;
-    if (members.some((member) => member.name === entry.name && member.decorators[0]?.alias === 'signal')) {
+    const decorator = members.find((member) => member.name === entry.name)?.decorators[0];
+    if (decorator?.alias === 'signal') {
       const remedy = 'Return the value, and let `run` store it after `yield* this.receive(…)`.';
       return { code: 'workflow-form', ...place, message: `is a signal but ${detail}`, remedy };
     }
     if (entry.role === 'query' && kind !== 'reads-context') {
+      if (decorator?.name === 'index')
+        return {
+          code: 'query-changes-state',
+          ...place,
+          message: `is an index but ${detail}`,
+          remedy: 'Change a copy.',
+        };
       const remedy = 'A query runs on a single node. Make it a @cmd, or change a copy.';
       return { code: 'query-changes-state', ...place, message: `is a query but ${detail}`, remedy };
     }

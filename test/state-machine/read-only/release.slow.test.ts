@@ -15,7 +15,7 @@ export function remember<Value>(value: Value): Value;
 export function blank(item: { text: string }): void;`,
 );
 
-const MACHINE = `import { cmd, index, qry, ref, StateMachine } from 'decoraft';
+const MACHINE = `import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
 import { blank, clone, remember } from 'tools';
 import isMap from 'lodash/isMap.js';
 
@@ -36,6 +36,9 @@ export class Diary extends StateMachine {
       if (kind === 'bytes') photo[0] = 0;
     }
   }
+  private drafts = table<number, { text: string }>();
+  @cmd draft(): void { this.drafts.set(1, { text: 'draft' }); }
+  @qry slipOnRow(): void { for (const { value } of this.drafts.range({ limit: 1 })) Object.assign(value, { text: '' }); }
   @cmd keep(): void { remember(this.notes); }
   @qry popKept(): void { remember(this.notes).pop(); }
   #latest() { return this.notes.slice(-5); }
@@ -51,6 +54,8 @@ interface Diary {
   write(text: string): Promise<void>;
   read(): Promise<unknown>;
   hasMap(): Promise<boolean>;
+  draft(): Promise<void>;
+  slipOnRow(): Promise<void>;
   keep(): Promise<void>;
   popKept(): Promise<void>;
   sizes(): Promise<string>;
@@ -91,6 +96,14 @@ it.each(['text', 'library', 'date', 'bytes'])('a write names its field and its l
   expect(await cluster.during(diary.read())).toEqual(notes);
   const restarted = await deploy(cluster, program);
   expect(await cluster.during(restarted.read())).toEqual(notes);
+});
+
+it('a write to a row names its table and its line', async () => {
+  const { cluster, diary } = await start();
+  await cluster.during(diary.draft());
+  await expect(cluster.during(diary.slipOnRow())).rejects.toThrow(
+    /this\.drafts; .* \(at src\/diary.machine.ts:\d+\)/,
+  );
 });
 
 it('the keys in the page of an index are copies, also when they come from the cache', async () => {

@@ -326,7 +326,7 @@ describe('events', () => {
   });
 
   it('cannot be notified by a query', () => {
-    expect(getValue(log.query('cheat'))).toContain('outside of a command');
+    expect(getValue(log.query('cheat'))).toContain('only a command may notify this.onNote');
   });
 });
 

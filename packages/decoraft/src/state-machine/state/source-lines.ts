@@ -121,6 +121,15 @@ export const isLibraryRunning = (): boolean => listRunningPlaces().some(isLibrar
 export const findRunningLine = (): string | undefined =>
   listRunningPlaces().find((place) => !isLibrary(place));
 
+/** Like {@link findRunningLine}, for the stack of an error. */
+export const findLine = (error: Error): string | undefined =>
+  listPlaces(error).find((place) => !isLibrary(place));
+
+function listPlaces({ stack }: Error): readonly string[] {
+  const frames = [...String(stack).matchAll(FRAME)];
+  return frames.flatMap(([, name, line, column]) => findPlace(name!, line!, column!) ?? []);
+}
+
 function listRunningPlaces(): readonly string[] {
   // oxlint-disable-next-line unbound-method -- It is only put back.
   const { prepareStackTrace, stackTraceLimit } = Error;
@@ -130,8 +139,7 @@ function listRunningPlaces(): readonly string[] {
     stackTraceLimit: Infinity,
   });
   try {
-    const frames = [...String(new Error('the current stack').stack).matchAll(FRAME)];
-    return frames.flatMap(([, name, line, column]) => findPlace(name!, line!, column!) ?? []);
+    return listPlaces(new Error('the current stack'));
   } finally {
     Object.assign(Error, { prepareStackTrace, stackTraceLimit });
   }

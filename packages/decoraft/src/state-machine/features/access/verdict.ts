@@ -86,7 +86,7 @@ function findRoleRefusal(
   const roles = machine.roles.get(operation.id);
   if (roles) {
     const reason = findMissingRole(caller, roles);
-    return reason === undefined ? undefined : { reason };
+    return reason === undefined ? undefined : { reason: `${reason}, or call it with ref.asSystem` };
   }
   if (operation.internal || caller.roles.some(isTrusted)) return undefined;
   const reason = "it declares no roles; add roles: ['*'] to admit every user, or call it with ref.asSystem";

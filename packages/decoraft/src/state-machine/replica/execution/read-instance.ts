@@ -73,8 +73,10 @@ class InstanceView implements ProxyHandler<object> {
       return Reflect.get(instance, name, receiver);
     }
     const value = (instance as unknown as Properties)[name];
-    if (value instanceof TableField)
+    if (value instanceof TableField) {
+      run.lastTable = String(name);
       return new TableView(value, () => run.refuse(`change the table this.${String(name)}`));
+    }
     if (isEvent(value))
       return (): Notifier<unknown> => ({ notify: () => run.refuse(`notify this.${String(name)}`) });
     this.observer?.readField(name, value);

@@ -32,7 +32,7 @@ import {
 import { findBug } from '../bugs.js';
 import { noteInterruption } from '../interruptions.js';
 import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
-import { findRunningLine, isLibraryRunning } from '../source-lines.js';
+import { findLine, findRunningLine, isLibraryRunning } from '../source-lines.js';
 import { interceptClones } from '../structured-clone.js';
 import { replaceViews } from './results.js';
 import {
@@ -101,6 +101,8 @@ interface RunOptions {
 const PROXIED_COLLECTIONS: RunOptions = { copied: { has: () => false } };
 const COPIED_COLLECTIONS: RunOptions = { copied: { has: () => true } };
 
+const WRITES_FROZEN = /^Cannot (?:assign to read only|add|delete) property/;
+
 interface Origin {
   readonly source: object;
   readonly place: string;
@@ -112,6 +114,8 @@ export class ReadOnlyRun implements Viewer {
   observer: ReadObserver | undefined;
   /** Set if this run does not count, because native code has received the proxy of a Map or Set. */
   nextRun: RunOptions | undefined;
+  /** The table that the code has used last. Its rows are frozen, and need no views. */
+  lastTable: string | undefined;
   /** The error of the first write. */
   refusal: Error | undefined;
   readonly #options: RunOptions;
@@ -135,9 +139,8 @@ export class ReadOnlyRun implements Viewer {
       return { kind: 'returned', value: interceptClones(undefined, () => read(this)) };
     } catch (thrown) {
       rethrowFault(thrown);
-      // As in `Map.prototype.get.call(view, key)`.
-      const isRejected = findBug(thrown)?.message.includes('incompatible receiver');
-      if (isRejected && this.#options !== COPIED_COLLECTIONS) this.nextRun = COPIED_COLLECTIONS;
+      const bug = findBug(thrown);
+      if (bug) this.#interpret(bug);
       return { kind: 'threw', thrown };
     } finally {
       this.observer = undefined;
@@ -195,6 +198,17 @@ export class ReadOnlyRun implements Viewer {
       return tracing.refusal ?? tracing.#refusalOfTraced ?? createRefusal(`change ${place}`);
     }
     return undefined;
+  }
+
+  /** Recognises the errors that the engine throws without calling a trap. */
+  #interpret(bug: Error): void {
+    // As in `Map.prototype.get.call(view, key)`.
+    if (bug.message.includes('incompatible receiver') && this.#options !== COPIED_COLLECTIONS)
+      this.nextRun = COPIED_COLLECTIONS;
+    if (this.lastTable === undefined || !WRITES_FROZEN.test(bug.message)) return;
+    bug.message = describeRefusal(`change a row, such as one of this.${this.lastTable}`);
+    lines.set(bug, findLine(bug));
+    this.refusal ??= bug;
   }
 
   #createView(source: object, place: string): object {
@@ -258,9 +272,12 @@ function haveEqualBytes(one: Uint8Array, other: Uint8Array): boolean {
 
 /** A `TypeError`, so that the node reports a bug. It names no key, because the caller may not be allowed to read it. */
 function createRefusal(action: string): Error {
-  const remedy =
-    'move that to a @cmd, or work on a copy, such as { ...item }, toSorted() or structuredClone()';
-  const refusal = new TypeError(`only a command may ${action}; ${remedy}`);
+  const refusal = new TypeError(describeRefusal(action));
   lines.set(refusal, findRunningLine());
   return refusal;
+}
+
+function describeRefusal(action: string): string {
+  const copies = '{ ...item }, list.toSorted(), new Date(date) or structuredClone(value)';
+  return `only a command may ${action}; move that to a @cmd, or work on a copy, such as ${copies}`;
 }
