@@ -29,7 +29,7 @@ it('lists machines and entities, and shows their fields in pages', async () => {
   expect((await allRows(DATA, ['shelf', 'texts'])).map(({ name }) => name)).toEqual(keys);
   for (const path of [['rooms'], ['shelf', 'texts']])
     expect((await page(DATA, path, { search: 'key 21' })).table?.rows).toHaveLength(10);
-  // Without events and derived fields.
+  // Without events.
   expect(await allRows(DATA, ['rooms', 'key 100'])).toMatchObject([
     { name: 'messages', type: 'Array of 1', value: '["key 100"]' },
     { name: 'present', type: 'Set of 0' },

@@ -98,9 +98,9 @@ describe('the fields of a machine are its state', () => {
       say(): void {}
     }
     const { replica } = register(Loud, createTable('Loud', { onSaid: ['sub'] }));
-    const [machine] = replica.machines.registered();
+    const machine = [...replica.machines.registered()].at(0)!;
     const forged = encodeState(Object.fromEntries([[name, 1]]), 'forged');
-    expect(() => decodeMachineState(machine!, forged)).toThrow(
+    expect(() => decodeMachineState(machine, forged)).toThrow(
       `Corrupted: the state of machine things ${message}`,
     );
   });

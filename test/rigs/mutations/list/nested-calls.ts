@@ -61,7 +61,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: an open snapshot contains later changes',
     test: PROGRAMS,
     file: `${MACHINE}/features/entities/entity-visit.ts`,
-    find: 'if (entity.exists && needsOldState) entity.keepState();',
+    find: 'if (entity.exists && entity.unsaved?.isInView()) entity.keepState();',
     replace: '',
   },
   {

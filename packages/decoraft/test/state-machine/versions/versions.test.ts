@@ -84,7 +84,7 @@ describe('a group switches to another version at one entry', () => {
     expect(fast.stateHash()).not.toBe(createReplica(new ThirdLedger()).stateHash());
   });
 
-  it('calls restored(), and initialises new fields', () => {
+  it('fills the registered instance, and initialises new fields', () => {
     const machine = new SecondLedger();
     const replica = createReplica(machine);
     applyAll(replica, [activate(new FirstLedger(), true), OPEN, add(3)]);

@@ -31,10 +31,8 @@ export class EntityVisit implements Visit {
   join(invocation: Invocation, transaction: NewTransaction): Participant {
     const store = this.#store;
     const entity = this.#entity;
-    // An open snapshot only receives the old record at the commit. And if the entity lacks index entries, a time limit
-    // may end their computation without its cleanup.
-    const needsOldState = entity.unsaved?.isInView() || !store.indexer.isCurrent(entity.header.entries);
-    if (entity.exists && needsOldState) entity.keepState();
+    // An open snapshot only receives the old record at the commit.
+    if (entity.exists && entity.unsaved?.isInView()) entity.keepState();
     const beforeCommit = (): void => {
       this.#hasCommitted = true;
       store.adopt(entity);
