@@ -34,6 +34,7 @@ it('lists machines and entities, and shows their fields in pages', async () => {
     { name: 'messages', type: 'Array of 1', value: '["key 100"]' },
     { name: 'present', type: 'Set of 0' },
     { name: 'reminder', type: 'undefined' },
+    { name: 'letters', value: '7' },
   ]);
   const [note] = (await page(DATA, ['shelf', 'notes'])).table!.rows;
   expect((await page(DATA, [...note!.path!, 'text'])).facts.at(-1)?.value).toBe('"without a name"');

@@ -314,7 +314,7 @@ describe('decoraft restore', () => {
     expect(damaged.code).toBe(1);
     const place = ['--to', 'restored', '--id', 'r', '--address', address];
     const foreign = await workspace.run('restore', 'letter', ...place);
-    expect(foreign.errors).toMatch(/letter is a file, but a backup is a folder.*Only the build that wrote/);
+    expect(foreign.errors).toMatch(/letter is a file, but a backup is a folder; pass the whole folder/);
     const missing = await workspace.run('restore', 'nothing', ...place);
     expect(missing.errors).toContain('nothing does not exist');
     expect(workspace.list()).toEqual(['a', 'backup', 'letter']);

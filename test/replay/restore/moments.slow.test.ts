@@ -241,8 +241,10 @@ describe('a restore changes nothing', () => {
     const options = { from: copy, ...createMachines(createCounter((value) => value + 1)) };
     await expectRefusal(options, 'SchemaMismatch', /counter.add.* in entr.* differed from its first run/);
     // No call sees this field, so only the hashes of the whole state differ.
-    const stray = createCounter((amount) => amount);
-    Object.defineProperty(stray, 'restored', { value: () => void Object.assign(stray, { stray: 1 }) });
+    const stray = createCounter((amount) => {
+      queueMicrotask(() => Object.assign(stray, { stray: 1 }));
+      return amount;
+    });
     await expectRefusal(
       { from: copy, ...createMachines(stray) },
       'SchemaMismatch',
