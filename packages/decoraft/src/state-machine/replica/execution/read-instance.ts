@@ -1,4 +1,4 @@
-/** Gives queries, access rules and indexes a view of their instance: see `state/read-only/read-only-run.ts`. */
+/** Creates the `this` of queries, access rules and indexes: see `state/read-only/read-only-run.ts`. */
 import { type OrderedKey, runUserCode } from '../../../base/index.js';
 import { isEvent, type Notifier } from '../../api/event.js';
 import { constructOn, type StateMachine } from '../../api/machine.js';

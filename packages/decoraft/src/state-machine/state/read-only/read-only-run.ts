@@ -125,7 +125,7 @@ export class ReadOnlyRun implements Viewer {
   #demanded: Set<object> | undefined;
   /** The origins of the views that are copies. */
   #copies: Map<object, Origin> | undefined;
-  /** Has the line that has received the traced object. Native code may write where no proxy sees it. */
+  /** Names the line that has read the traced object. Native code may write where no proxy sees it. */
   #refusalOfTraced: Error | undefined;
 
   constructor(observer: ReadObserver | undefined, options: RunOptions) {

@@ -131,7 +131,7 @@ export class ObjectView extends View<object> {
     return (isFrozen && Reflect.defineProperty(target, key, property)) || this.refuse();
   }
 
-  /** Gives a stand-in the views of all parts, and locks it like the source. Most code never needs that. */
+  /** Fills a stand-in with the views of all parts, and locks it like the source. Most code never needs that. */
   #fill(standIn: object): object {
     if (Object.isExtensible(standIn))
       new ShallowCopy(this.source).writeTo(standIn, (part) => this.show(part));
