@@ -1,4 +1,4 @@
-import { noopLogger } from 'decoraft/internal/base';
+import { noopLogger, systemClock } from 'decoraft/internal/base';
 import { connect } from 'decoraft/client';
 import { createSecret, createToken, entities, startNode, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -150,6 +150,10 @@ describe('decoraft replay', () => {
     const cluster = await connect(Object.values(peers), { token });
     onTestFinished(() => cluster.close());
     const rooms = RoomClient.entities(cluster, 'rooms');
+    // A leader divides a batch whose commands seem slow, as they do on a busy host. This batch must be one entry.
+    const nowMs = systemClock.monotonicMs();
+    const stopwatch = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(nowMs);
+    onTestFinished(() => stopwatch.mockRestore());
     await rooms.get('old').post('first \u001B[2J');
     await rooms.get('lobby').post('hello');
     await Promise.all([
@@ -157,6 +161,7 @@ describe('decoraft replay', () => {
       rooms.get('old').close(),
       rooms.get('new').post('hi'),
     ]);
+    stopwatch.mockRestore();
 
     const [bad] = await replay('a', '--grep', 'close');
     expect(
