@@ -2,7 +2,7 @@
 import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, buildSync, Metafile, transformSync } from 'esbuild';
 import { createRequire, SourceMap, type SourceMapPayload } from 'node:module';
-import { basename, dirname, resolve } from 'node:path/posix';
+import { basename, dirname, resolve } from 'pathe';
 import { digest } from './digest.js';
 
 /** On demand: most runs of the generator bundle nothing. */

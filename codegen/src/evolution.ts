@@ -1,7 +1,7 @@
 /** Compares the classes of a run with their past: the lock and the releases. */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { existsSync } from 'node:fs';
-import { dirname } from 'node:path/posix';
+import { dirname } from 'pathe';
 import { getImportSpecifier, stateFileName } from './emit/imports.js';
 import { emitStateTypes } from './emit/state.js';
 import { lockText } from './lock/lock-text.js';

@@ -1,6 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { isAbsolute } from 'node:path';
-import { dirname, resolve } from 'node:path/posix';
+import { dirname, isAbsolute, resolve } from 'pathe';
 import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';

@@ -1,6 +1,6 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, resolve } from 'node:path/posix';
+import { dirname, resolve } from 'pathe';
 import {
   FileSystemRefreshResult,
   Project,

@@ -1,7 +1,6 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, posix } from 'node:path';
-import { basename } from 'node:path/posix';
+import { basename, dirname, resolve } from 'pathe';
 import { emitClient } from './emit/client.js';
 import type { ClientOptions } from './emit/documentation.js';
 import {
@@ -140,8 +139,8 @@ export function readGeneratedFiles(paths: readonly string[]): readonly ExistingF
   return paths.flatMap((path) => {
     const source = readHeader(readText(path));
     if (source === undefined) return [];
-    const directory = posix.dirname(path);
-    return [{ path, directory, kind: getKind(path), sourcePath: posix.resolve(directory, source) }];
+    const directory = dirname(path);
+    return [{ path, directory, kind: getKind(path), sourcePath: resolve(directory, source) }];
   });
 }
 
@@ -155,7 +154,7 @@ function readText(path: string): string {
 }
 
 function getKind(path: string): ExistingFile['kind'] {
-  if (INDEX_FILE_NAMES.includes(posix.basename(path))) return 'index';
+  if (INDEX_FILE_NAMES.includes(basename(path))) return 'index';
   const [, kind] = /\.(client|state|table)\.[cm]?ts$/.exec(path) ?? [];
   return kind === 'client' || kind === 'state' || kind === 'table' ? kind : 'operations';
 }

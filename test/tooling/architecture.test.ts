@@ -217,7 +217,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
-  'node:path': ['sandbox', 'project', 'storage', 'codegen', 'cli', 'entries'],
+  // The tools compare paths with those of TypeScript and Vite, and write them into files: always with slashes.
+  pathe: ['codegen', 'cli'],
+  // A node only passes paths to the system.
+  'node:path': ['sandbox', 'project', 'storage', 'entries'],
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
@@ -326,9 +329,7 @@ describe('the layers', () => {
   it('import each library and each kind of I/O through its door', () => {
     const problems = problemsIn(({ layer, path }, specifier) => {
       if (findLayer(path, specifier)) return undefined;
-      const library = specifier.startsWith('node:')
-        ? specifier.replace(/\/posix$/, '')
-        : getPackage(specifier);
+      const library = specifier.startsWith('node:') ? specifier : getPackage(specifier);
       return DOORS[library]?.includes(layer) ? undefined : `${library} does not enter through ${layer}`;
     });
     expect(problems).toEqual([]);

@@ -1,6 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { isAbsolute } from 'node:path';
-import { dirname, relative } from 'node:path/posix';
+import { dirname, isAbsolute, relative } from 'pathe';
 import type { NamedClass } from '../model.js';
 import { propertyName } from './source-text.js';
 

@@ -1,5 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { isAbsolute } from 'node:path';
+import { isAbsolute } from 'pathe';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
 import { readSource } from '../read/fingerprint/modules.js';

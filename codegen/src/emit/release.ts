@@ -1,8 +1,7 @@
 import { isWorkflow } from 'decoraft/internal/protocol';
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
-import { isAbsolute } from 'node:path';
-import { relative } from 'node:path/posix';
+import { isAbsolute, relative } from 'pathe';
 import { ts } from 'ts-morph';
 import { type Bundle, IMPORT_META, isDecoraft, LAYER } from '../bundler.js';
 import { digest } from '../digest.js';

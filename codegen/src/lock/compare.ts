@@ -7,7 +7,7 @@ import {
   schemaText,
 } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, resolve } from 'node:path/posix';
+import { dirname, resolve } from 'pathe';
 import { type CurrentClasses, readCurrentClasses } from '../generate.js';
 import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult } from '../project.js';
 import { findLosses } from '../releases/checks.js';

@@ -12,7 +12,7 @@ import {
   type SourceSchema,
 } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path/posix';
+import { dirname, join } from 'pathe';
 import type { CodeModel, NamedClass } from '../model.js';
 import type { Position } from '../problem.js';
 

@@ -1,6 +1,6 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
-import { basename, dirname, relative, resolve } from 'node:path/posix';
+import { basename, dirname, relative, resolve } from 'pathe';
 import { createOperation, createServiceMethod } from '../emit/operations.js';
 import { Schemas } from '../schemas.js';
 import { getFirstName, isInternal, type MemberModel, type NamedClass } from '../model.js';

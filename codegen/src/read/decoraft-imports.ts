@@ -1,4 +1,4 @@
-import { join } from 'node:path/posix';
+import { join } from 'pathe';
 import {
   type ExportDeclaration,
   type ImportDeclaration,

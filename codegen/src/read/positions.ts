@@ -1,4 +1,4 @@
-import { relative } from 'node:path/posix';
+import { relative } from 'pathe';
 import type { Node, Project, SourceFile, ts } from 'ts-morph';
 import type { Finding, Position } from '../problem.js';
 

@@ -2,8 +2,7 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import { DRAFTS_DIRECTORY, getLinesPath, isWorkflow } from 'decoraft/internal/protocol';
 import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
-import { isAbsolute } from 'node:path';
-import { dirname } from 'node:path/posix';
+import { dirname, isAbsolute } from 'pathe';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
 import { emitInputsComment, emitRelease } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';

@@ -7,7 +7,7 @@ import {
   toLinkPart,
   UNKNOWN_LINK,
 } from 'decoraft/internal/protocol';
-import { join } from 'node:path/posix';
+import { join } from 'pathe';
 import type { CurrentClass, LockedClass, LockedOperation } from '../lock/lock.js';
 import type { LinkModel } from '../model.js';
 

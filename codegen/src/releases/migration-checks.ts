@@ -1,6 +1,6 @@
 /** Reports migrations that contradict the releases of their class. */
 import { BUNDLE_PART, findChangedParts, INDEX_PART } from 'decoraft/internal/protocol';
-import { relative } from 'node:path/posix';
+import { relative } from 'pathe';
 import { ts } from 'ts-morph';
 import type { LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';

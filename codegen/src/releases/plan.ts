@@ -15,7 +15,7 @@
  */
 import { BUNDLE_PART, type Migration, operationText } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, relative, resolve } from 'node:path/posix';
+import { dirname, relative, resolve } from 'pathe';
 import { digest } from '../digest.js';
 import { type ImportExtension, kebabCase } from '../emit/imports.js';
 import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';

@@ -6,7 +6,7 @@
 import { compareText, getErrorMessage } from 'decoraft/internal/base';
 import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
 import { existsSync, readdirSync } from 'node:fs';
-import { basename } from 'node:path/posix';
+import { basename } from 'pathe';
 import { getExtension } from '../emit/imports.js';
 import { lockText, readLock } from '../lock/lock-text.js';
 import type { LockedMachine } from '../lock/lock.js';

@@ -3,7 +3,7 @@
  * deleted by accident, and keeps their numbers from being given again.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, dirname } from 'node:path/posix';
+import { basename, dirname } from 'pathe';
 
 export const RETIRED_FILE_NAME = 'retired.txt';
 

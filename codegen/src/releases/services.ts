@@ -10,7 +10,7 @@ import {
   parseSignature,
   schemaText,
 } from 'decoraft/internal/protocol';
-import { resolve } from 'node:path/posix';
+import { resolve } from 'pathe';
 import { signatureText, typeText } from '../lock/lock-text.js';
 import {
   type CalledService,

@@ -11,7 +11,7 @@
  */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path/posix';
+import { basename, dirname, resolve } from 'pathe';
 import { ts } from 'ts-morph';
 import { getPackageName, RELEASE } from '../bundler.js';
 import { digest } from '../digest.js';

@@ -1,7 +1,7 @@
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import { openObjectStore } from 'decoraft/internal/storage';
 import { type BackupDescription, takeBackup } from 'decoraft/server';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { createAddressesOption, parseAddressList } from './cluster/cluster-command.js';
 import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { BACKUP_VARIABLES_HELP, loadBackupVariables, parseList } from './history/history-command.js';

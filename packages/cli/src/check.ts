@@ -10,7 +10,7 @@ import {
   VERDICTS,
 } from '@decoraft/codegen';
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname, resolve } from 'pathe';
 import { findCommit, git } from './git.js';
 import { reportProblems } from './report.js';
 import {

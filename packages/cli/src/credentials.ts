@@ -3,7 +3,7 @@ import type { ClientCredentials } from 'decoraft/client';
 import { getPin } from 'decoraft/internal/server';
 import { createSecret, createToken } from 'decoraft/server';
 import { readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join } from 'pathe';
 import { parseEnv } from 'node:util';
 import { type CliCommand, EXIT, parseText, type Terminal } from './command.js';
 

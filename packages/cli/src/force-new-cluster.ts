@@ -9,7 +9,7 @@ import {
 } from 'decoraft/internal/server';
 import { durableStorage } from 'decoraft/parts';
 import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join, resolve } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';
 
 /**

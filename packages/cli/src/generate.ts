@@ -23,7 +23,7 @@ import {
   watch,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'pathe';
 import { DevLoop, type DevProgram } from './dev/loop.js';
 import { reportProblems, reportStale, reportWritten } from './report.js';
 import {

@@ -3,7 +3,7 @@ import { findLockPath, generate } from '@decoraft/codegen';
 import { getEngineInstallCommand } from 'decoraft/internal/storage';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'pathe';
 import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { write } from './generate.js';

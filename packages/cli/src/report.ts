@@ -6,7 +6,7 @@ import {
   type StaleFile,
   type Written,
 } from '@decoraft/codegen';
-import { relative } from 'node:path';
+import { relative } from 'pathe';
 import type { Terminal } from './command.js';
 
 /** Lines shown of each side of a hunk. */

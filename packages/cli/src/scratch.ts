@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
+import { join } from 'pathe';
 
 /** Its standard input ends with this process. */
 const REMOVER = `process.stdin.resume().on('close', () =>

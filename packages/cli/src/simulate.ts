@@ -11,7 +11,7 @@ import {
   type SimulationOptions,
 } from 'decoraft/testing';
 import { existsSync } from 'node:fs';
-import { relative, resolve } from 'node:path';
+import { relative, resolve } from 'pathe';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 import { Progress, SimulationTotals, summarize } from './simulation-report.js';

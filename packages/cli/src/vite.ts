@@ -15,7 +15,7 @@ import {
 } from '@decoraft/codegen';
 import { createSecret } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { readEnvFile } from './credentials.js';
 import { DevLoop } from './dev/loop.js';
 import { describeNewReleases, describeProblem } from './report.js';

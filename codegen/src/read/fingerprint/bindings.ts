@@ -1,6 +1,6 @@
 /** Finds the code that a name stands for. */
 import { isBuiltin } from 'node:module';
-import { basename } from 'node:path/posix';
+import { basename } from 'pathe';
 import { ts } from 'ts-morph';
 import { getPackageName, isDecoraft } from '../../bundler.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';

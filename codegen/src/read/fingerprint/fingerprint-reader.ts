@@ -11,7 +11,7 @@
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
 import { hashSource, INDEX_PART, PARTITIONED_PART, toTableIndexPart } from 'decoraft/internal/protocol';
-import { isAbsolute } from 'node:path';
+import { isAbsolute } from 'pathe';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';

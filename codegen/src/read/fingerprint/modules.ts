@@ -2,8 +2,7 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import { hashSource, type Sources } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { isAbsolute } from 'node:path';
-import { dirname } from 'node:path/posix';
+import { dirname, isAbsolute } from 'pathe';
 import { ts } from 'ts-morph';
 import { getPackageName, listModuleFiles } from '../../bundler.js';
 import { digest } from '../../digest.js';

@@ -1,6 +1,6 @@
 /** Reads objects, arrays, tuples, library classes, and intersections of these. */
 import { compareText, IDENTIFIER, unreachable } from 'decoraft/internal/base';
-import { basename } from 'node:path/posix';
+import { basename } from 'pathe';
 import { Node, ts, type Type, type TypeNode, type Symbol as TypeScriptSymbol } from 'ts-morph';
 import {
   getTypeName,

@@ -7,7 +7,7 @@ import type {
   ExportedData,
 } from 'decoraft/internal/server';
 import { open, rm } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { UsageError } from '../command.js';
 import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';

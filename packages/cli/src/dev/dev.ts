@@ -3,7 +3,7 @@ import { systemClock } from 'decoraft/internal/base';
 import type { CurrentDrafts } from 'decoraft/internal/server';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { basename, resolve, sep } from 'node:path';
+import { basename, resolve, sep } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
 import { readEnvFile } from '../credentials.js';
 import { DevLinks } from './links.js';

@@ -3,7 +3,7 @@ import type { CurrentDrafts } from 'decoraft/internal/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join } from 'pathe';
 import { createInterface } from 'node:readline';
 
 /** One line of JSON from a node. It responds to each line with drafts, in order. */

@@ -19,7 +19,7 @@ import {
 import { getErrorMessage, systemClock, type Timer } from 'decoraft/internal/base';
 import { isWorkflow } from 'decoraft/internal/protocol';
 import type { CurrentDrafts } from 'decoraft/internal/server';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 
 /** Editors write a file in several steps; changes within this time count as one. */
 const DEBOUNCE_MS = 40;

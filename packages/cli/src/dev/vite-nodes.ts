@@ -2,7 +2,7 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import type { CurrentDrafts } from 'decoraft/internal/server';
 import type { DecoraftNode, NodeOptions } from 'decoraft/server';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import type { DevProgram, ImportGraph } from './loop.js';
 
 interface LoadedModule {

@@ -3,7 +3,7 @@ import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage, onAbort } from 'decoraft/internal/base';
 import { type Cells, type TableDescription, toUniqueName } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join } from 'pathe';
 import { importFrom } from '../history/app.js';
 import type { Invocation } from '../history/history-command.js';
 import { getTablePath, type Manifest, readLines } from './folder.js';

@@ -2,7 +2,7 @@ import { formatTime } from 'decoraft/internal/replay';
 import { assertDirectoryIsUnused, nodeDisk } from 'decoraft/internal/storage';
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, rename } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'pathe';
 import { type CliCommand, parseText, UsageError } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { BACKUP_VARIABLES_HELP, type Invocation, withHistory } from '../history/history-command.js';

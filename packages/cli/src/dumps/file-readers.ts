@@ -2,7 +2,7 @@
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { isPlainObject } from 'decoraft/internal/protocol';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { readLines } from './folder.js';
 import { listInexactNumbers, parseExactJson } from './foreign-values.js';
 

@@ -3,7 +3,7 @@ import { getErrorMessage } from 'decoraft/internal/base';
 import type { DumpOptions, DumpResult, TableDescription } from 'decoraft/internal/replay';
 import { createReadStream } from 'node:fs';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { basename, join } from 'pathe';
 import { loadApp } from '../history/app.js';
 import type { Invocation } from '../history/history-command.js';
 import { formatCount, formatNumber } from '../output.js';

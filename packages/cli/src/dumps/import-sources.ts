@@ -1,7 +1,7 @@
 /** Finds out what the arguments of `decoraft import` are: dumps, some of their files, other files, or a query. */
 import { TIMERS_TABLE } from 'decoraft/internal/replay';
 import { statSync } from 'node:fs';
-import { dirname, parse, relative, resolve } from 'node:path';
+import { dirname, parse, relative, resolve } from 'pathe';
 import { UsageError } from '../command.js';
 import type { Invocation } from '../history/history-command.js';
 import { formatCount } from '../output.js';

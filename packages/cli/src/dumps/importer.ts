@@ -7,7 +7,7 @@ import {
   TIMERS_TABLE,
   toActivatedOperations,
 } from 'decoraft/internal/replay';
-import { basename } from 'node:path';
+import { basename } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { formatNumber } from '../output.js';
 import type { Item, Pass, Source, Target } from './import-file.js';

@@ -2,7 +2,7 @@
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { appendFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join, resolve } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { withConnection } from './duckdb.js';
 import {

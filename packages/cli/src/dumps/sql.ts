@@ -2,7 +2,7 @@ import { Option } from 'commander';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { formatTime } from 'decoraft/internal/replay';
 import { getPathKind } from 'decoraft/internal/storage';
-import { join, resolve } from 'node:path';
+import { join, resolve } from 'pathe';
 import { type CliCommand, parseText, type Terminal, UsageError } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { type Invocation, withHistory } from '../history/history-command.js';

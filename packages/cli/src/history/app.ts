@@ -7,7 +7,7 @@ import {
 } from 'decoraft/internal/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../command.js';
 

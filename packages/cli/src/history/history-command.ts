@@ -9,7 +9,7 @@ import {
 } from 'decoraft/internal/replay';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join, resolve } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseText, type Terminal } from '../command.js';
 import { readEnvFile } from '../credentials.js';
 import { ByteProgress, createInterruptSignal, formatBytes, formatNumber, Interrupted } from '../output.js';

@@ -8,7 +8,7 @@ import {
   type Source,
 } from 'decoraft/internal/replay';
 import { restoreBackup, type RestoreResult } from 'decoraft/server';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { describeFailedCleanups } from '../cluster/erase.js';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';

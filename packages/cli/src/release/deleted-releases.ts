@@ -13,7 +13,7 @@ import {
   writeFiles,
 } from '@decoraft/codegen';
 import { existsSync } from 'node:fs';
-import { dirname, relative, resolve } from 'node:path';
+import { dirname, relative, resolve } from 'pathe';
 import { type Terminal, UsageError } from '../command.js';
 import { git } from '../git.js';
 

@@ -13,7 +13,7 @@ import {
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'pathe';
 import { UsageError } from '../command.js';
 import { findCommit, git } from '../git.js';
 import { describeProblem } from '../report.js';

@@ -21,7 +21,7 @@ import {
 } from '@decoraft/codegen';
 import { isWorkflow } from 'decoraft/internal/protocol';
 import { Option } from 'commander';
-import { dirname, relative } from 'node:path';
+import { dirname, relative } from 'pathe';
 import { readReleasedLock } from '../check.js';
 import {
   type CliCommand,

@@ -1,7 +1,7 @@
 /** `decoraft replay --candidate` and `--keys`. */
 import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/internal/protocol';
 import type { Chain, CorrectedReplay, Program } from 'decoraft/internal/replay';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { formatCount, formatNumber } from '../../output.js';
 import { loadApp } from '../app.js';

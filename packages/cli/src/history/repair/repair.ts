@@ -1,6 +1,6 @@
 import { escapeControls } from 'decoraft/internal/base';
 import { RepairClient } from 'decoraft/internal/server';
-import { resolve } from 'node:path';
+import { resolve } from 'pathe';
 import { defineClusterCommand, type Invocation } from '../../cluster/cluster-command.js';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { readCredentials } from '../../credentials.js';
