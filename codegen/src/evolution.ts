@@ -10,7 +10,7 @@ import { matchWithLock, toCurrentClass } from './lock/update.js';
 import type { NamedClass } from './model.js';
 import type { Finding } from './problem.js';
 import { type GeneratedFile, type GenerateOptions, readImportExtensions } from './project.js';
-import { hashLinks } from './releases/links.js';
+import { toLinkParts } from './releases/links.js';
 import { checkBuild } from './releases/checks.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
 import { type Build, planBuild } from './releases/plan.js';
@@ -45,7 +45,6 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
   const findings = [...matched.findings];
   const readServices = matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service');
   const services = [...readServices, ...matched.unread.filter(({ kind }) => kind === 'service')];
-  const known = [...matched.pairs.map(({ now }) => now), ...matched.unread];
   const getImportExtension = readImportExtensions(options);
   const builds = matched.pairs.flatMap(({ before, now: { model, ...now } }) => {
     if (model.kind === 'service') return [];
@@ -55,7 +54,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       const tsconfig = getTsconfig(model);
       return [
         planBuild(
-          { ...now, model, links: hashLinks(model.code.links, known, root) },
+          { ...now, model, links: toLinkParts(model.code.links, models) },
           {
             root,
             previous,

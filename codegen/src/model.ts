@@ -119,7 +119,7 @@ export interface CodeModel {
    */
   readonly defers: readonly string[];
   /** The operations that it calls with `ref`. The method is `*` if the code passes the result of `ref` on. */
-  readonly links: readonly LinkModel[];
+  readonly links: readonly Link[];
   /** The names of machines that the class passes to `ref`, except computed ones. */
   readonly receiverNames: readonly string[];
   readonly misuses: readonly Misuse[];
@@ -132,11 +132,6 @@ export interface CodeModel {
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];
-}
-
-export interface LinkModel extends Omit<Link, 'hash'> {
-  /** The absolute path of the receiver's file. Classes in different files may have the same name. */
-  readonly receiverPath?: string | undefined;
 }
 
 /** Code that compiles, but cannot work as its author expects. */

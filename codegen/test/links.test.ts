@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { run, Workspace } from './workspace.js';
 
-const createJar = (itemType: string): string => `
+const JAR = `
 import { cmd, StateMachine } from 'decoraft';
 export class Jar extends StateMachine {
-  @cmd add(item: ${itemType}): void { void item; }
+  @cmd add(item: number): void { void item; }
 }`;
 
 const createFiller = (members: string): string => `
@@ -16,32 +16,21 @@ export class Filler extends StateMachine {
   ${members}
 }`;
 
-function generate(ownType: string, otherType: string, members = '') {
+function generate(members: string) {
   const workspace = new Workspace({
-    'other/jar.machine.ts': createJar(otherType),
-    'own/jar.machine.ts': createJar(ownType),
+    'own/jar.machine.ts': JAR,
     'filler.machine.ts': createFiller(members),
   });
   return run(workspace);
 }
 
-test('a caller depends on the types of its receiver, and not on a namesake', { tags: 'slow' }, () => {
-  const readLink = (ownType: string, otherType: string) =>
-    generate(ownType, otherType).builds.find(({ name }) => name === 'Filler')!.code.fingerprint[
-      'calls Jar.add'
-    ];
-  const link = readLink('number', 'number');
-  expect(readLink('number', 'string')).toBe(link);
-  expect(readLink('number | string', 'number')).not.toBe(link);
-});
-
-test('a caller also depends on the subclasses of its receiver', { tags: 'slow' }, () => {
+test('a caller also records the subclasses of its receiver', { tags: 'slow' }, () => {
   const workspace = new Workspace({
-    'own/jar.machine.ts': `${createJar('number')}\nexport class BigJar extends Jar {}`,
+    'own/jar.machine.ts': `${JAR}\nexport class BigJar extends Jar {}`,
     'filler.machine.ts': createFiller(''),
   });
   const { fingerprint } = run(workspace).builds.find(({ name }) => name === 'Filler')!.code;
-  expect(fingerprint['calls BigJar.add']).toMatch(/^cmd /);
+  expect(fingerprint['calls BigJar.add']).toBe('true');
 });
 
 test('code that replicas run at different moments cannot use ref()', { tags: 'slow' }, () => {
@@ -50,9 +39,7 @@ test('code that replicas run at different moments cannot use ref()', { tags: 'sl
     @index byTags() { return { key: this.tags }; }
     @index({ unique: Boolean(1) }) byLength() { return { key: this.tags.length }; }
     constructor() { super(); this.fill(); }`;
-  const problems = generate('number', 'number', members).problems.map(
-    ({ code, subject }) => `${code} ${subject}`,
-  );
+  const problems = generate(members).problems.map(({ code, subject }) => `${code} ${subject}`);
   expect(problems).toEqual([
     'ref-misplaced Filler.constructor',
     'ref-misplaced Filler.byJar',

@@ -13,7 +13,7 @@ import { classifyTables, findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & {
   readonly model: NamedMachine;
-  /** The result of `hashLinks`. */
+  /** The result of `toLinkParts`. */
   readonly links: Fingerprint;
 };
 

@@ -14,7 +14,7 @@ export const Booth: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '779a8400112c',
+    id: '88b713e333fc',
     release: 1,
     fingerprint: {
       access: '35e9a744c798',
@@ -35,14 +35,9 @@ export const Booth: typeof Source = defineOperations(Source, TABLE, {
       'count byTag': '2',
       'global byCoins': 'true',
       partitioned: 'true',
-      'calls Booth.book': 'cmd 289119886',
-      'calls Booth.byCoins': 'qry 3604612344',
-      'calls Booth.byName': 'qry 1669291246',
-      'calls Booth.byTag': 'qry 1924979805',
-      'calls Booth.collect': 'cmd 3366293953',
-      'calls Booth.open': 'cmd 2948017718',
-      'calls Booth.pay': 'cmd 3578159351',
-      'calls Booth.read': 'qry 94791605',
+      'calls Booth.*': 'true',
+      'calls Booth.book': 'true',
+      'calls Booth.read': 'true',
     },
   },
   receiverNames: [

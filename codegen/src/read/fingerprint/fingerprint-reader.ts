@@ -10,14 +10,19 @@
  * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
-import { hashSource, INDEX_PART, PARTITIONED_PART, toTableIndexPart } from 'decoraft/internal/protocol';
+import {
+  hashSource,
+  INDEX_PART,
+  PARTITIONED_PART,
+  toTableIndexPart,
+  type Link,
+} from 'decoraft/internal/protocol';
 import { isAbsolute } from 'pathe';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
 import {
   type CodeModel,
-  type LinkModel,
   getFirstName,
   isIndexMember,
   type MachineModel,
@@ -231,7 +236,7 @@ function closeClass(members: Members, graph: Graph): Closure {
 
 /** Returns each link once. It is logged if any code that can affect the state makes the call. */
 function listLinks(logged: readonly Unit[], all: readonly Unit[]): CodeModel['links'] {
-  const links = new Map<string, LinkModel>();
+  const links = new Map<string, Link>();
   for (const unit of [...all, ...logged])
     for (const link of unit.links)
       links.set(`${link.receiver}.${link.method}`, { ...link, isLogged: logged.includes(unit) });

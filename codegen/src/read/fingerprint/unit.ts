@@ -1,7 +1,7 @@
-import { LIST_KEYS, RESUME, UNKNOWN_LINK } from 'decoraft/internal/protocol';
+import { type Link, LIST_KEYS, RESUME, UNKNOWN_LINK } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
-import type { LinkModel, ServiceUse } from '../../model.js';
+import type { ServiceUse } from '../../model.js';
 import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
@@ -35,7 +35,7 @@ export class Unit implements Route {
   /** See `CodeModel.defers`. */
   readonly defers: string[] = [];
   /** See `CodeModel.links`. */
-  readonly links: Omit<LinkModel, 'isLogged'>[] = [];
+  readonly links: Omit<Link, 'isLogged'>[] = [];
   /** See `CodeModel.receiverNames`. */
   readonly receiverNames: string[] = [];
   readonly serviceUses: ServiceUse[] = [];
@@ -259,9 +259,8 @@ export class Unit implements Route {
     const type = symbol && checker.getDeclaredTypeOfSymbol(symbol);
     const name = command ? ((type && findFirstName(type, command.text)) ?? command.text) : '*';
     const method = verb === 'ref.exists' ? LIST_KEYS.name : name;
-    const receiverPath = symbol?.declarations?.[0]?.getSourceFile().fileName;
     if (verb === 'send') this.defers.push(`${symbol?.name ?? ''}.${name}`);
-    else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, receiverPath, method });
+    else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
     const registered = address[0] && checker.getTypeAtLocation(address[0]);
     if (verb !== 'send' && registered?.isStringLiteral()) this.receiverNames.push(registered.value);
     this.#tokens.push(`${verb} ${name} ${address.length}`);

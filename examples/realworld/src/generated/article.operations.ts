@@ -17,7 +17,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f554e8fd472e',
+    id: 'a126694b701a',
     release: 1,
     fingerprint: {
       access: 'eeb98aeca5bb',
@@ -35,12 +35,12 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'index words': '258969e52e24',
       'count lists': '2',
       'count words': '2',
-      'calls Article.$keys': '*',
-      'calls Fan.lists': 'qry 95809819',
-      'calls Fan.mark': 'cmd 2343647432',
-      'calls User.isFollowing': 'qry 839640879',
-      'calls User.read': 'qry 830306455',
-      'reads Fan.$keys': '*',
+      'calls Article.$keys': 'true',
+      'calls Fan.lists': 'true',
+      'calls Fan.mark': 'true',
+      'calls User.isFollowing': 'true',
+      'calls User.read': 'true',
+      'reads Fan.$keys': 'true',
     },
   },
   receiverNames: [

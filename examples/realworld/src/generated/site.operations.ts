@@ -6,25 +6,17 @@ import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '8065f8d9f980',
+    id: 'd0a052b70d05',
     release: 1,
     fingerprint: {
       hooks: 'd08928d98354',
-      'reads Article.comment': 'cmd 1271476163',
-      'reads Article.comments': 'qry 387441560',
-      'reads Article.edit': 'cmd 2089007379',
-      'reads Article.favorite': 'cmd 2343647432',
-      'reads Article.lists': 'qry 95809819',
-      'reads Article.publish': 'cmd 1990233595',
-      'reads Article.read': 'qry 1173046148',
-      'reads Article.remove': 'cmd 4220084826',
-      'reads Article.uncomment': 'cmd 3098359042',
-      'reads Article.words': 'qry 95809819',
-      'reads Fan.$keys': '*',
-      'reads Fan.lists': 'qry 95809819',
-      'reads User.isFollowing': 'qry 839640879',
-      'reads User.read': 'qry 830306455',
-      'reads User.username': 'qry 2759935865',
+      'reads Article.*': 'true',
+      'reads Article.read': 'true',
+      'reads Fan.$keys': 'true',
+      'reads Fan.lists': 'true',
+      'reads User.isFollowing': 'true',
+      'reads User.read': 'true',
+      'reads User.username': 'true',
     },
   },
   receiverNames: [

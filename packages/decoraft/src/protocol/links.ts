@@ -1,16 +1,12 @@
 /**
  * A *link* is an operation of another class that a machine calls with `ref`. The generator records each link in the
- * fingerprint of the caller, with a hash of the operation's types. So a change of those types gives the caller a new
- * release too, and the group can tell whether two releases fit together.
+ * fingerprint of the caller. Splits, repairs and the check of roles depend on which classes reach each other.
  */
-import { contractHash } from './contract.js';
-import { takesEntityKey } from './entities.js';
 import { UNIQUE_PART } from './indexes.js';
 import { hasPartitions, isLocalIndex } from './partitions.js';
-import type { Code, NamedTypes, Operation, OperationTable } from './schema.js';
-import { operationId } from './ids.js';
+import type { Code, OperationTable } from './schema.js';
 
-/** Stands for a method or a hash that the generator could not determine. */
+/** Stands for a class or a method that the generator could not determine. */
 export const UNKNOWN_LINK = '*';
 
 const LINK_PART = /^(calls|reads) (.*)\.([^.]*)$/;
@@ -22,14 +18,12 @@ export interface Link {
   readonly receiver: string;
   /** The first name of the operation. */
   readonly method: string;
-  /** See {@link hashLinkedOperation}. */
-  readonly hash: string;
 }
 
 type Linked = Pick<OperationTable, 'code'>;
 
 /** Names the part of a fingerprint for a link. */
-export function toLinkPart({ isLogged, method, receiver }: Omit<Link, 'hash'>): string {
+export function toLinkPart({ isLogged, method, receiver }: Link): string {
   return `${isLogged ? 'calls' : 'reads'} ${receiver}.${method}`;
 }
 
@@ -39,32 +33,12 @@ export function listLinks({ code }: Linked): readonly Link[] {
   if (!code) return [];
   const known = linksByCode.get(code);
   if (known) return known;
-  const links = Object.entries(code.fingerprint).flatMap(([part, hash]): Link[] => {
+  const links = Object.keys(code.fingerprint).flatMap((part): Link[] => {
     const [, verb, receiver = '', method = ''] = LINK_PART.exec(part) ?? [];
-    return verb ? [{ isLogged: verb === 'calls', receiver, method, hash }] : [];
+    return verb ? [{ isLogged: verb === 'calls', receiver, method }] : [];
   });
   linksByCode.set(code, links);
   return links;
-}
-
-/** Hashes the types of the arguments and of the result, without the key of the entity. */
-export function hashLinkedOperation(operation: Operation, types: NamedTypes): string {
-  const parameters = operation.parameters.slice(takesEntityKey(operation) ? 1 : 0);
-  return `${operation.kind} ${contractHash({ ...operation, parameters }, types)}`;
-}
-
-/** Returns a link of `caller` to an operation that `receiver` lacks, or has with other types. */
-export function findBrokenLink(
-  caller: Linked,
-  receiver: Pick<OperationTable, 'machine' | 'types'> & {
-    readonly operations: ReadonlyMap<number, Operation>;
-  },
-): Link | undefined {
-  return listLinks(caller).find((link) => {
-    if (link.receiver !== receiver.machine || link.hash === UNKNOWN_LINK) return false;
-    const operation = receiver.operations.get(operationId(link.method));
-    return !operation || hashLinkedOperation(operation, receiver.types) !== link.hash;
-  });
 }
 
 /**

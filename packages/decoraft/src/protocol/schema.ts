@@ -123,6 +123,11 @@ export interface OperationTable {
 
 /** The code of a machine, as the generator has read it. */
 export interface Code {
+  /**
+   * The stable name of the project or package that the class is released with. All its classes have the same `id`,
+   * `release` and `bundle` part, and a group switches them together. A class without it has releases of its own.
+   */
+  readonly application?: string;
   /** Names its release or draft: a hash of its fingerprint, and of the types that logs and snapshots contain. */
   readonly id: string;
   /** The number that its release has, or will get. */

@@ -11,7 +11,7 @@ export const Urn: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ba2e10907aff',
+    id: 'a7d1149ff0b4',
     release: 1,
     fingerprint: {
       'command fill': '0546ea6036db',
@@ -19,7 +19,7 @@ export const Urn: typeof Source = defineOperations(Source, TABLE, {
       'field cents': '731e8a229f21',
       hooks: 'd08928d98354',
       partitioned: 'true',
-      'calls Urn.fill': 'cmd 3098359042',
+      'calls Urn.fill': 'true',
     },
   },
   receiverNames: [

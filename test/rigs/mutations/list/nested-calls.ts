@@ -86,13 +86,6 @@ export const NESTED_CALLS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'nested calls: a caller runs against other types',
-    test: RELEASES,
-    file: `${MACHINE}/replica/calls/receivers.ts`,
-    find: 'if (broken)',
-    replace: 'if (broken && !broken)',
-  },
-  {
     name: 'nested calls: a timer fails while its receiver is not ready',
     test: RELEASES,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
@@ -132,14 +125,6 @@ export const NESTED_CALLS: readonly Mutation[] = [
     test: BUILDS,
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'else if (isBuilding(thrown)) watch.store.markStale();',
-    replace: '',
-  },
-  {
-    name: 'nested calls: a receiver switches without its rolled-back caller',
-    focus: 'savers',
-    test: RELEASES,
-    file: `${MACHINE}/replica/upgrades.ts`,
-    find: 'this.#assertFitsRollbacks(table, switching);',
     replace: '',
   },
 ];

@@ -27,14 +27,6 @@ export const ROLLBACKS: readonly Mutation[] = [
     replace: 'mayBeOlder &&',
   },
   {
-    name: 'a rollback separates a caller from its receiver',
-    focus: 'savers',
-    test: 'test/state-machine/nested/releases.test.ts',
-    file: `${SOURCE}/features/rollback/plan.ts`,
-    find: 'switches.map((planned) => refuseBrokenLinks(planned, tables))',
-    replace: 'switches',
-  },
-  {
     name: 'a candidate runs its own timer and the retry',
     file: 'packages/decoraft/src/state-machine/features/repair/candidate.ts',
     find: 'args && !isStrayRetry',

@@ -8,7 +8,7 @@ import { requestAtLeaders } from '../links/leaders.js';
 import { EuroSaver, EuroVault, LaterVault, Saver, SAVERS, Vault } from '../links/saver.js';
 
 const BOTH = ['savers', 'vaults'];
-const SELECTIONS = [BOTH, BOTH, BOTH, ['savers'], ['vaults']];
+const SELECTIONS = [BOTH];
 const TARGETS = [{}, { to: 1 }, { to: 'newest' }] as const;
 
 /**

@@ -6,7 +6,7 @@ import { TABLE } from './payslip.table.js';
 
 export const Payslip: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'f1125b530082',
+    id: 'b43c17173428',
     release: 1,
     fingerprint: {
       hooks: 'd08928d98354',
@@ -22,7 +22,7 @@ export const Payslip: typeof Source = defineOperations(Source, TABLE, {
       'count forStaff': '1',
       'count forOwner': '1',
       'count forMembers': '1',
-      'reads Roster.hasCaller': 'qry 1640239887',
+      'reads Roster.hasCaller': 'true',
     },
   },
   receiverNames: [

@@ -6,22 +6,14 @@ import { TABLE } from './porter.table.js';
 
 export const Porter: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '681f334ac2a8',
+    id: 'a12969e4e8b0',
     release: 1,
     fingerprint: {
       'command count': '20d9e87204db',
       'command write': '1300f6f8398a',
       hooks: 'd08928d98354',
-      'calls Dossier.read': 'qry 3397593296',
-      'calls Dossier.readForStaff': 'qry 3397593296',
-      'calls Dossier.write': 'cmd 4220084826',
-      'calls Dossier.writeForStaff': 'cmd 4220084826',
-      'calls Payslip.closed': 'qry 2766624435',
-      'calls Payslip.forMembers': 'qry 2766624435',
-      'calls Payslip.forOwner': 'qry 2766624435',
-      'calls Payslip.forStaff': 'qry 2766624435',
-      'calls Payslip.open': 'qry 2766624435',
-      'calls Payslip.rolesAlone': 'qry 2766624435',
+      'calls Dossier.*': 'true',
+      'calls Payslip.*': 'true',
     },
   },
   receiverNames: [

@@ -14,7 +14,7 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '47ed84195a74',
+    id: '9272c5414935',
     release: 1,
     fingerprint: {
       'command run': '221be44077c4',
@@ -25,8 +25,8 @@ export const Cell: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byFlag': '016998d8073a',
       'count byFlag': '1',
-      'calls Cell.contents': 'qry 3490332245',
-      'calls Cell.run': 'cmd 1683276302',
+      'calls Cell.contents': 'true',
+      'calls Cell.run': 'true',
     },
   },
   sources: {

@@ -12,7 +12,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '94615bbb809a',
+    id: '15f5dc200818',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -27,13 +27,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       'index bySkill': '047d0ba4c46a',
       'unique byName': 'true',
       'count bySkill': '1',
-      'calls Member.byName': 'qry 2759935865',
-      'calls Member.bySkill': 'qry 3144734682',
-      'calls Member.card': 'qry 1346447477',
-      'calls Member.learn': 'cmd 4097845629',
-      'calls Member.leave': 'cmd 4220084826',
-      'calls Member.rename': 'cmd 3617062390',
-      'calls Member.swapNames': 'cmd 3617062390',
+      'calls Member.*': 'true',
     },
   },
   receiverNames: [

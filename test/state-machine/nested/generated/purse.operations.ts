@@ -13,7 +13,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '28a469b7b735',
+    id: '4d87968b2c73',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -31,11 +31,11 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
       'field cents': '731e8a229f21',
       'field memo': 'b133ce779030',
       hooks: '46e81a0da131',
-      'calls Purse.adjust': 'cmd 3098359042',
-      'calls Purse.book': 'cmd 3098359042',
-      'calls Purse.note': 'cmd 3617062390',
-      'calls Purse.relay': 'cmd 3098359042',
-      'reads Purse.balance': 'qry 3397593296',
+      'calls Purse.adjust': 'true',
+      'calls Purse.book': 'true',
+      'calls Purse.note': 'true',
+      'calls Purse.relay': 'true',
+      'reads Purse.balance': 'true',
     },
   },
   receiverNames: [

@@ -11,14 +11,14 @@ export const Sheet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9fcfedab77d5',
+    id: '5c25dbb66f21',
     release: 1,
     fingerprint: {
       access: '1d3fb10a927d',
       'command write': 'dcf7aae215dd',
       'field text': 'b133ce779030',
       hooks: 'f4eb3a54a7ed',
-      'calls Team.has': 'qry 839640879',
+      'calls Team.has': 'true',
     },
   },
   receiverNames: [

@@ -11,17 +11,17 @@ export const Firm: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6ded654a3de2',
+    id: '2c767d17a92b',
     release: 1,
     fingerprint: {
       'command hire': 'cb5c4d97b108',
       'field staff': '1820c4e8f66d',
       hooks: 'd08928d98354',
       partitioned: 'true',
-      'reads Memo.$keys': '*',
-      'reads Till.byCents': 'qry 3604612344',
-      'reads Till.byName': 'qry 1924979805',
-      'reads Till.read': 'qry 2411222837',
+      'reads Memo.$keys': 'true',
+      'reads Till.byCents': 'true',
+      'reads Till.byName': 'true',
+      'reads Till.read': 'true',
     },
   },
   receiverNames: [

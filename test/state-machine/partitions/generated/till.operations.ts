@@ -13,7 +13,7 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '5c7862699e6e',
+    id: '690022b5576a',
     release: 1,
     fingerprint: {
       access: 'a9e83a8b13f2',
@@ -31,8 +31,8 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
       'count byName': '1',
       'global byCents': 'true',
       partitioned: 'true',
-      'calls Firm.has': 'qry 839640879',
-      'calls Till.book': 'cmd 3098359042',
+      'calls Firm.has': 'true',
+      'calls Till.book': 'true',
     },
   },
   receiverNames: [

@@ -1,7 +1,6 @@
 import { DecoraftError } from '../../base/index.js';
 import {
   encodeOperationTable,
-  findBrokenLink,
   findSplitObstacle,
   hasPartitions,
   type MachineDefinition,
@@ -128,7 +127,7 @@ export class Upgrades {
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
     const switching = this.#getApplicable(proposal);
     for (const definition of switching) {
-      const change = yield* calls.step(() => this.#switch(definition, switching, index));
+      const change = yield* calls.step(() => this.#switch(definition, index));
       effects.addEffects([change]);
       live.invalidateAll();
     }
@@ -169,22 +168,6 @@ export class Upgrades {
     return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
   }
 
-  /** A machine that an operator has rolled back keeps its release, so it may not fit the next release of another one. */
-  #assertFitsRollbacks(own: ActivatedOperations, switching: readonly MachineDefinition[]): void {
-    const { activations } = this.#machines;
-    for (const { machine } of activations.listed) {
-      const other = activations.of(machine)!;
-      const isHeldBack = other.activated.rollback && !switching.some((each) => each.machine === machine);
-      const link = isHeldBack && (findBrokenLink(own, other) ?? findBrokenLink(other, own));
-      if (!link) continue;
-      const problem = `${other.name} is rolled back, and one of the two calls ${link.receiver}.${link.method} with other types`;
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${problem}; release both, or run \`decoraft rollback --undo\``,
-      );
-    }
-  }
-
   /** Describes why this group cannot run a class, because it is split. */
   findMisfit(table: ActivatedOperations): string | undefined {
     const { hasNeighbours, isReady } = this.#options.features.ownership;
@@ -198,11 +181,7 @@ export class Upgrades {
     return obstacle && `this group is split, but ${table.name} ${obstacle}`;
   }
 
-  #switch(
-    definition: MachineDefinition,
-    switching: readonly MachineDefinition[],
-    index: number,
-  ): MachineUpgraded | MigrationFailed {
+  #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {
     const { activations } = this.#machines;
     const { machine: id, name, version: to } = definition;
     const machine = this.#machines.find(id)!;
@@ -215,7 +194,6 @@ export class Upgrades {
     try {
       const misfit = this.findMisfit(table);
       if (misfit) throw new DecoraftError('InvalidArgument', misfit);
-      this.#assertFitsRollbacks(table, switching);
       instances.beforeSwitch(runnable !== machine.active);
       const isReused = !before && this.#machines.removals.has(id);
       if (isReused && !instances.keys)

@@ -12,7 +12,6 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import {
-  findBrokenLink,
   findChangedParts,
   findFieldChanges,
   INDEX_PART,
@@ -56,32 +55,14 @@ export function planRollback(replica: ReplicaCore, request: RollbackRequest): re
       hasRuns: isWorkflow(machines.find(machine)!.active.table),
     };
   });
-  const switches = selectMachines(all, request).map((machine) =>
+  return selectMachines(all, request).map((machine) =>
     refuseMisfit(replica, planSwitch(machine, request.to)),
   );
-  const tables = all.map(({ active }) => {
-    const planned = switches.find(({ definition }) => definition.machine === active.activated.machine);
-    return planned ? toActivatedOperations(planned.definition) : active;
-  });
-  return switches.map((planned) => refuseBrokenLinks(planned, tables));
 }
 
 function refuseMisfit({ upgrades }: ReplicaCore, { definition, step }: PlannedSwitch): PlannedSwitch {
   const refusal = upgrades.findMisfit(toActivatedOperations(definition));
   return { definition, step: refusal ? { ...step, refusal } : step };
-}
-
-/** Refuses a switch after which a caller would not fit its receiver. @param tables All machines after the rollback. */
-function refuseBrokenLinks(planned: PlannedSwitch, tables: readonly ActivatedOperations[]): PlannedSwitch {
-  const { definition, step } = planned;
-  const own = tables.find(({ activated }) => activated.machine === definition.machine)!;
-  for (const other of step.from === step.to ? [] : tables) {
-    const link = findBrokenLink(own, other) ?? findBrokenLink(other, own);
-    if (!link) continue;
-    const problem = `${own.name} cannot go to release ${step.to} without ${other.name}, because one of them calls ${link.receiver}.${link.method} with other types`;
-    return { definition, step: { ...step, refusal: `${problem}; roll back both together` } };
-  }
-  return planned;
 }
 
 function selectMachines(all: readonly Machine[], { machines, to }: RollbackRequest): readonly Machine[] {

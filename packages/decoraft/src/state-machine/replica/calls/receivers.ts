@@ -1,8 +1,7 @@
-/** Finds the operations that `ref` names, and checks that their active releases fit the caller. */
+/** Finds the operations that `ref` names, in the active releases of their machines. */
 import { DecoraftError, NO_BYTES } from '../../../base/index.js';
 import {
   createBuildingError,
-  findBrokenLink,
   hasPartitions,
   isSystemMachine,
   isWorkflow,
@@ -67,12 +66,6 @@ export class Receivers {
     const receiver = this.#findMachine(origin, name);
     if (!receiver.entityOptions || isWorkflow(receiver.table))
       refuseCall(`${name} is a ${receiver.entityOptions ? 'workflow' : 'single machine'}; send it a message`);
-    const caller = origin.machine;
-    const broken = findBrokenLink(caller.table, { ...receiver.table, operations: receiver.operations });
-    if (broken)
-      throw createBuildingError(
-        `${caller.name} was released for another version of ${name}.${broken.method}; deploy or roll back both together`,
-      );
     const operation = receiver.operations.get(operationId(method));
     if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);
     const call = { machine: receiver.id, operation: operation.id as OperationId, args: NO_BYTES };
