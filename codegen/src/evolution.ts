@@ -2,6 +2,8 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import { existsSync } from 'node:fs';
 import { dirname } from 'pathe';
+import { planAppFiles } from './app-files.js';
+import { checkNameChanges } from './check/name-checks.js';
 import { getImportSpecifier, stateFileName } from './emit/imports.js';
 import { emitStateTypes } from './emit/state.js';
 import { lockText } from './lock/lock-text.js';
@@ -28,8 +30,10 @@ export interface Evolution {
   /** The services and the {@link builds}. */
   readonly classes: readonly CurrentClass[];
   readonly builds: readonly Build[];
-  /** The lock, the types of the states, and the drafts that have become releases. */
+  /** The lock, the types of the states, `server.ts` and `client.ts`, and the drafts that have become releases. */
   readonly files: readonly GeneratedFile[];
+  /** Absolute paths of generated files to delete. */
+  readonly orphans: readonly string[];
   readonly findings: readonly Finding[];
 }
 
@@ -92,13 +96,21 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
     );
     const losses = checkBuild(build, senders, specifier);
     findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
+    findings.push(...checkNameChanges(build.model, build.draft, build.releases));
     findings.push(...checkCalledServices(build, services));
     if (build.releases.length > 0) files.push(types);
   }
   const classes = [...builds, ...readServices];
   if (lockPath !== undefined)
     files.push({ path: lockPath, text: lockText({ classes: [...matched.unread, ...classes] }) });
-  return { classes, builds, files, findings };
+  const app = planAppFiles([...matched.unread, ...classes], root, options);
+  return {
+    classes,
+    builds,
+    files: [...files, ...app.files],
+    orphans: app.orphans,
+    findings: [...findings, ...app.findings],
+  };
 }
 
 /** A release without a file is a draft that a migration needs. */

@@ -1,5 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { dirname, isAbsolute, resolve } from 'pathe';
+import { dirname, isAbsolute } from 'pathe';
 import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';
@@ -13,6 +13,7 @@ import {
   type GeneratedFile,
   type GenerateOptions,
   type GenerateResult,
+  getOutputDirectory,
   groupByConfiguration,
   type OpenApiResult,
   readImportExtensions,
@@ -118,7 +119,7 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
     { existing, sources },
     getImportExtension,
   );
-  return { ...found, ...planned };
+  return { ...found, ...planned, orphans: [...planned.orphans, ...evolution.orphans] };
 }
 
 /** The lock and the releases are only compared with classes that have no errors. */
@@ -128,7 +129,7 @@ function readEvolution(
   options: GenerateOptions,
 ): CurrentClasses {
   const own = splitBySeverity(findings);
-  if (own.problems.length > 0) return { ...own, classes: [], builds: [], files: [], sources };
+  if (own.problems.length > 0) return { ...own, classes: [], builds: [], files: [], orphans: [], sources };
   const getTsconfig = ({ sourcePath }: ClassModel) =>
     opened.find((each) => each.sources.includes(sourcePath))?.tsconfig;
   const evolution = planEvolution(classes.filter(isNamed), {
@@ -143,7 +144,7 @@ function readEvolution(
 /**
  * Returns the OpenAPI document of a node that serves these classes; empty if there are problems.
  *
- * @param served By default every class, under its name with a lower-case first letter.
+ * @param served By default every class, under the name that it states, or else its own with a lower-case first letter.
  * @throws DecoraftError `InvalidArgument` if a served class is not found, or not unique.
  */
 export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): OpenApiResult {
@@ -188,9 +189,7 @@ function readAll(opened: readonly OpenProject[], options: GenerateOptions): Read
   const classes = reads.flatMap((read) => read.classes).toSorted(bySource);
   const syntaxErrors = reads.flatMap((read) => read.syntaxErrors);
   const getDirectory = ({ sourcePath }: ClassModel): string =>
-    options.outDirectory === undefined
-      ? `${dirname(sourcePath)}/generated`
-      : resolve(options.cwd, options.outDirectory);
+    getOutputDirectory(dirname(sourcePath), options);
   const isEmpty = classes.length === 0 && syntaxErrors.length === 0;
   return {
     reads,

@@ -28,6 +28,46 @@ interface DecoratedClass {
   /** Own members in source order, then inherited ones. */
   readonly members: readonly MemberModel[];
   readonly definitions: Definitions;
+  readonly naming: NamingModel;
+}
+
+/** The static members that can state the name of a class. */
+export const REGISTRATION_KINDS = ['entities', 'singleton', 'service'] as const;
+
+/** The way in which nodes register a class that states its name. */
+export interface Registration {
+  readonly kind: (typeof REGISTRATION_KINDS)[number];
+  readonly name: string;
+  /** The oldest first. Absent if there are none. */
+  readonly formerNames?: readonly string[];
+  /** Set if the constructor has a required parameter, so that generated code cannot call it. */
+  readonly needsArguments?: true;
+}
+
+/** Returns all names of a class, the oldest first. Its data is stored under the first. */
+export const listNames = ({ formerNames = [], name }: Registration): readonly string[] => [
+  ...formerNames,
+  name,
+];
+
+export interface NamingModel {
+  readonly registration: Registration | undefined;
+  /** Whether a base class states the name. */
+  readonly isInherited: boolean;
+  /** Static members that are not readonly literals, and those that contradict the others. */
+  readonly faults: readonly {
+    readonly kind: 'unreadable' | 'second-name' | 'needless-former-names';
+    readonly member: string;
+    readonly position: Position;
+  }[];
+}
+
+/** A call that passes a name which contradicts that of the receiver's class, or which would count as a key. */
+export interface MisnamedCall {
+  readonly code: 'name-mismatch' | 'name-as-key';
+  /** The source text of the call. */
+  readonly text: string;
+  readonly statedName: string;
 }
 
 export interface BaseFaultModel {
@@ -123,6 +163,7 @@ export interface CodeModel {
   /** The names of machines that the class passes to `ref`, except computed ones. */
   readonly receiverNames: readonly string[];
   readonly misuses: readonly Misuse[];
+  readonly misnamedCalls: readonly MisnamedCall[];
   /** Empty unless it is a workflow. May contain duplicates. */
   readonly serviceUses: readonly ServiceUse[];
   readonly takesArguments: boolean;

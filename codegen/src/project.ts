@@ -419,8 +419,13 @@ export function findGeneratedPaths(
   );
 }
 
+/** Returns the directory of the generated files for the sources in a directory. */
+export function getOutputDirectory(directory: string, { cwd, outDirectory }: GenerateOptions): string {
+  return outDirectory === undefined ? `${directory}/generated` : resolve(cwd, outDirectory);
+}
+
 /** A file may be deleted during the search; it is skipped. */
-function isGenerated(path: string): boolean {
+export function isGenerated(path: string): boolean {
   try {
     return readFileSync(path, 'utf8').startsWith(GENERATED_MARK);
   } catch {

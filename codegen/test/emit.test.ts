@@ -211,6 +211,7 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     position,
     exportedName: 'Random',
     isGeneric: false,
+    naming: { registration: undefined, isInherited: false, faults: [] },
     extendsBase: true,
     baseFault: undefined,
     documentation: undefined,

@@ -21,6 +21,7 @@ import {
   isAsync,
 } from './member-checks.js';
 import { checkMisuses } from './misuse-checks.js';
+import { checkNames } from './name-checks.js';
 import { checkEffects, checkPurity } from './purity-checks.js';
 import { checkSecrets } from './secret-checks.js';
 import { checkEvolution, checkState } from './state-checks.js';
@@ -40,6 +41,7 @@ export function checkClasses(
     ...classes.flatMap(checkClass),
     ...checkDeferredCommands(classes),
     ...checkMisuses(classes),
+    ...classes.flatMap(checkNames),
     ...checkWorkflows(classes),
   ];
   return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];

@@ -4,7 +4,7 @@ import { isWorkflowModel, type NamedClass } from '../model.js';
 import { toMarkdown } from './documentation.js';
 import { createOperationTable, createServiceTable } from './operations.js';
 
-/** A class as `startNode` receives it. Its source does not say under which names it is served. */
+/** A class as `startNode` receives it. */
 export interface ServedClass {
   /** The key in `machines` or `services`. */
   readonly name: string;
@@ -15,17 +15,20 @@ export interface ServedClass {
 
 /** Emits the document that a node serves, and adds the comments of the classes. */
 export function emitOpenApi(classes: readonly NamedClass[], served?: readonly ServedClass[]): string {
-  const targets = (served ?? classes.map(toDefault)).map((each) => toTarget(findClass(classes, each), each));
+  const targets = served
+    ? served.map((each) => toTarget(findClass(classes, each), each))
+    : classes.map((model) => toDefaultTarget(model, classes));
   return `${JSON.stringify(createOpenApi(targets), undefined, 2)}\n`;
 }
 
-function toDefault(model: NamedClass): ServedClass {
-  const { name } = model;
-  return {
-    name: name.replace(/^./, (first) => first.toLowerCase()),
-    className: name,
-    isEntities: isWorkflowModel(model),
-  };
+function toDefaultTarget(model: NamedClass, classes: readonly NamedClass[]): ApiTarget {
+  const className = model.name;
+  const stated = model.naming.registration;
+  if (stated)
+    return toTarget(model, { name: stated.name, className, isEntities: stated.kind === 'entities' });
+  const name = className.replace(/^./, (first) => first.toLowerCase());
+  const served = { name, className, isEntities: isWorkflowModel(model) };
+  return toTarget(findClass(classes, served), served);
 }
 
 function findClass(classes: readonly NamedClass[], { className, isEntities }: ServedClass): NamedClass {

@@ -10,6 +10,7 @@ import {
   type Signature,
 } from 'decoraft/internal/protocol';
 import * as v from 'valibot';
+import { REGISTRATION_KINDS } from '../model.js';
 import type { Lock, LockedClass, LockedField, LockedOperation } from './lock.js';
 
 /** Incremented when the format of the file changes. */
@@ -34,11 +35,22 @@ export function lockText(lock: Lock): string {
   return `${bracketed('{', blocks, '}', 0)}\n`;
 }
 
-function classText({ code, fields, kind, name, operations, source, types, version }: LockedClass): string {
+function classText({
+  code,
+  fields,
+  kind,
+  name,
+  operations,
+  registration,
+  source,
+  types,
+  version,
+}: LockedClass): string {
   const isMachine = kind === 'machine';
   const lines = [
     `${JSON.stringify(kind)}: ${JSON.stringify(name)}`,
     `"source": ${JSON.stringify(source)}`,
+    ...(registration ? [`"registration": ${JSON.stringify(registration)}`] : []),
     ...(isMachine ? [`"version": ${version}`] : []),
     `"operations": ${operationsText(operations, 3)}`,
     ...(isMachine ? [`"state": ${fieldsText(fields, 3)}`] : []),
@@ -218,8 +230,16 @@ const CODE = v.object({
   releases: v.exactOptional(v.string()),
 });
 
+const REGISTRATION = v.object({
+  kind: v.picklist(REGISTRATION_KINDS),
+  name: v.string(),
+  formerNames: v.exactOptional(v.array(v.string())),
+  needsArguments: v.exactOptional(v.literal(true)),
+});
+
 const CLASS_ENTRIES = {
   source: v.string(),
+  registration: v.exactOptional(REGISTRATION),
   operations: v.array(OPERATION),
   types: v.optional(TYPES, {}),
 };

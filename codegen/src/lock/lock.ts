@@ -13,7 +13,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'pathe';
-import type { CodeModel, NamedClass } from '../model.js';
+import { type CodeModel, listNames, type NamedClass, type Registration } from '../model.js';
 import type { Position } from '../problem.js';
 
 /**
@@ -30,6 +30,8 @@ export interface LockedClass {
   readonly name: string;
   /** The declaring file, relative to the lock, with forward slashes. */
   readonly source: string;
+  /** Absent if the class states no name. */
+  readonly registration?: Registration;
   /** Always 1 for a service, which has no state. */
   readonly version: number;
   /** In source order. */
@@ -130,8 +132,8 @@ export interface ClassPair {
 }
 
 /**
- * Matches the classes of a lock with those in the sources, in this order: same name and file; same name,
- * moved from a deleted file; same file, renamed, if the new class has all commands and events of the old one;
+ * Matches the classes of a lock with those in the sources, in this order: same name and file; same stated name;
+ * same name, moved from a deleted file; same file, renamed, if the new class has all commands and events of the old one;
  * moved and renamed, if operations and fields are the same.
  *
  * @param isGone Whether a file was deleted, or was read by this run.
@@ -151,6 +153,7 @@ export function matchClasses(
   };
   const isTaken = (was: LockedClass): boolean => [...pairs.values()].includes(was);
   match((was, current) => was.name === current.name && was.source === current.source);
+  match((was, current) => hasSameRegisteredName(was, current) && isGone(was.source));
   match((was, current) => was.name === current.name && isGone(was.source));
   match((was, current) => was.source === current.source && hasLastingMembers(was, current));
   match((was, current) => isGone(was.source) && hasSameMembers(was, current));
@@ -160,6 +163,10 @@ export function matchClasses(
       .filter((was) => !isTaken(was) && isGone(was.source))
       .map((was) => ({ before: was, now: undefined })),
   ];
+}
+
+function hasSameRegisteredName({ registration: was }: LockedClass, { registration }: CurrentClass): boolean {
+  return was !== undefined && registration !== undefined && listNames(registration).includes(was.name);
 }
 
 function hasLastingMembers(was: LockedClass, current: CurrentClass): boolean {

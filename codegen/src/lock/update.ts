@@ -91,6 +91,7 @@ export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
     kind: model.kind,
     name: model.name,
     source: relative(root, model.sourcePath),
+    ...(model.naming.registration && { registration: model.naming.registration }),
     version: 1,
     operations,
     fields,

@@ -13,6 +13,7 @@ import { DecoraftImports } from './decoraft-imports.js';
 import { NO_EVOLUTION, readEvolution } from './evolution-reader.js';
 import { FingerprintReader, NO_CODE } from './fingerprint/fingerprint-reader.js';
 import { MemberReader } from './member-reader.js';
+import { NO_NAMING, readNaming } from './name-reader.js';
 import { type Locate, locateFrom } from './positions.js';
 import { PURE, PurityReader } from './purity/purity-reader.js';
 import { NO_STATE, readSchedules, StateReader } from './state-reader.js';
@@ -94,6 +95,7 @@ export class ClassReader {
         ? readWorkflowMembers(declaration, publicMembers, readMember, this.#locate)
         : publicMembers.map(readMember),
       definitions: types.definitions,
+      naming: readNaming(chain, this.#locate),
     };
     if (kind === 'service') return { kind, ...model };
     const state = this.#state.read(declaration, chain, types);
@@ -136,6 +138,7 @@ export class ClassReader {
           documentation: undefined,
           members: [],
           definitions: new Map(),
+          naming: NO_NAMING,
         };
         if (base === 'RpcService') return [{ kind: 'service', ...model }];
         return [

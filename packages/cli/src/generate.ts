@@ -96,7 +96,7 @@ export const generateCommand: CliCommand<GenerateFlags> = {
       .option(
         '--serve <name=Class>',
         'For --openapi: a name in `machines` or `services`, as in visits=Counter or "rooms=entities(Room)". ' +
-          'Repeat it for each. Default: every class, under its name with a lower-case first letter.',
+          'Repeat it for each. Default: every class, under the name that it states, or else its own with a lower-case first letter.',
         (text: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), text],
       )
       .addOption(createTsconfigOption(terminal)),

@@ -54,6 +54,7 @@ export const NO_CODE: CodeModel = {
   links: [],
   receiverNames: [],
   misuses: [],
+  misnamedCalls: [],
   serviceUses: [],
   takesArguments: false,
   sources: {},
@@ -127,6 +128,7 @@ export class FingerprintReader {
         ...partitions.misuses,
         ...(links.length > 0 ? findMisplacedRefs(machine, members, graph) : []),
       ],
+      misnamedCalls: allUnits.flatMap(({ misnamedCalls }) => misnamedCalls),
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
       indexed: Object.fromEntries(
         [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),

@@ -1,7 +1,8 @@
 import { type Link, LIST_KEYS, RESUME, UNKNOWN_LINK } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
-import type { ServiceUse } from '../../model.js';
+import type { MisnamedCall, ServiceUse } from '../../model.js';
+import { findMisnamedCall, findMisnamedService, findRegistration } from '../name-reader.js';
 import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
@@ -38,6 +39,7 @@ export class Unit implements Route {
   readonly links: Omit<Link, 'isLogged'>[] = [];
   /** See `CodeModel.receiverNames`. */
   readonly receiverNames: string[] = [];
+  readonly misnamedCalls: MisnamedCall[] = [];
   readonly serviceUses: ServiceUse[] = [];
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
@@ -112,7 +114,9 @@ export class Unit implements Route {
   #noteServices(node: ts.Node): void {
     const { checker } = this.#context.bindings;
     this.serviceUses.push(...readServiceMethods(node, checker));
-    if (this.#isOwnCall(node, 'service')) this.serviceUses.push(...readServiceNames(node, checker));
+    if (!this.#isOwnCall(node, 'service')) return;
+    this.serviceUses.push(...readServiceNames(node, checker));
+    this.misnamedCalls.push(...findMisnamedService(node, checker));
   }
 
   #writeName(name: string): void {
@@ -261,11 +265,34 @@ export class Unit implements Route {
     const method = verb === 'ref.exists' ? LIST_KEYS.name : name;
     if (verb === 'send') this.defers.push(`${symbol?.name ?? ''}.${name}`);
     else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
-    const registered = address[0] && checker.getTypeAtLocation(address[0]);
-    if (verb !== 'send' && registered?.isStringLiteral()) this.receiverNames.push(registered.value);
+    const registeredName = this.#writeReceiver(call);
+    if (verb !== 'send' && registeredName !== undefined) this.receiverNames.push(registeredName);
     this.#tokens.push(`${verb} ${name} ${address.length}`);
     address.forEach(this.#write);
     return true;
+  }
+
+  /**
+   * Writes the name that the first argument of a call states, because it decides which machine receives the call.
+   *
+   * @returns The registered name of the receiver, if it is a constant.
+   */
+  #writeReceiver(call: ts.CallExpression): string | undefined {
+    const { checker } = this.#context.bindings;
+    const [receiver, next] = call.arguments;
+    if (!receiver) return undefined;
+    const type = checker.getTypeAtLocation(unwrap(receiver));
+    const stated = findRegistration(type);
+    if (stated) {
+      this.#tokens.push(`${stated.kind} ${stated.name}`);
+      this.misnamedCalls.push(...findMisnamedCall(call, stated, checker));
+      return stated.name;
+    }
+    // The code chooses among classes at run time, and so perhaps among names.
+    const isComputed = !type.getSymbol()?.declarations?.some(ts.isClassLike);
+    if (isComputed) this.#write(receiver);
+    const passed = next && !type.getProperty('entities') ? checker.getTypeAtLocation(next) : undefined;
+    return passed?.isStringLiteral() ? passed.value : undefined;
   }
 
   /** Returns `ref`, `ref.asSystem` or `ref.exists` if a node is that function of Decoraft. */
@@ -308,6 +335,7 @@ export class Unit implements Route {
       bindings.checker.getTypeAtLocation(callee.expression).getSymbol()?.name === 'MachineSteps';
     if (!isForSystem && !this.#isOwnCall(call, name)) return false;
     if (isForSystem) this.#write(callee.expression);
+    this.#writeReceiver(call);
     this.#tokens.push(`${name} ${call.arguments.length}`);
     address.forEach(this.#write);
     return true;

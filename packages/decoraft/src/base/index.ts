@@ -183,3 +183,4 @@ export {
   LIMITS,
   type SharedRoom,
 } from './ledger.js';
+export { createInstances, type InstancesOrFactories } from './factories.js';

@@ -42,6 +42,7 @@ export {
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection/connection-status.js';
+export { combineClients, type CombinedClients } from './app-client.js';
 export type { EntityClients } from './entity-clients.js';
 export { ResumingWatcher, type WatchedEvents, type WatchedState } from './events/follow-state.js';
 export type { MachineCall } from './connection/group-call.js';
@@ -55,6 +56,7 @@ export {
   getLiveQuery,
   MachineClient,
   type RejectedError,
+  type EntitiesClient,
 } from './machine-client.js';
 export type { ConsumeEventsOptions, EventBatchContext } from './consumer.js';
 export {

@@ -28,6 +28,11 @@ type WithLive<Indexes> = unknown extends Indexes
   ? unknown
   : Indexes & { readonly live: LiveQueries<Indexes, keyof Indexes> };
 
+/** The result of `entities` for the class of a generated client. */
+export type EntitiesClient<Type extends { readonly prototype: object; readonly indexes?: unknown }> =
+  EntityClients<Type['prototype']> &
+    ('indexes' extends keyof Type ? WithLive<NonNullable<Type['indexes']>> : unknown);
+
 function listOperations(text: string | undefined): readonly Operation[] {
   const table = text === undefined ? undefined : parseTable(text);
   return table && 'operations' in table ? table.operations : [];

@@ -7,6 +7,9 @@
  */
 export type { Secret } from '../base/index.js';
 export {
+  combineClients,
+  type CombinedClients,
+  type EntitiesClient,
   errorGuard,
   type IndexQuery,
   type LiveQueries,

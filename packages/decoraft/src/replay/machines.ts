@@ -1,13 +1,17 @@
-import { DecoraftError } from '../base/index.js';
+import { createInstances, DecoraftError, type InstancesOrFactories } from '../base/index.js';
 import { findDeclaration, PLACEMENT_NAME, PlacementTable } from '../placement/index.js';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '../protocol/index.js';
 import { selectEntities, type StateMachine } from '../state-machine/index.js';
 
 /** The code of a group, as in the options of `startNode`. */
 export interface GroupMachines {
-  /** New instances, by name. */
-  readonly machines: Readonly<Record<string, StateMachine>>;
+  /** New instances, or functions that create them, by name. */
+  readonly machines: InstancesOrFactories<StateMachine>;
   readonly membership?: boolean;
+}
+
+export interface GroupInstances extends GroupMachines {
+  readonly machines: Readonly<Record<string, StateMachine>>;
 }
 
 /** The code of the main group, and of further ones. The options of `startNode` have this type. */
@@ -27,7 +31,7 @@ export function hasPlacement({ groups, placement }: NodeMachines): boolean {
 }
 
 /** @throws DecoraftError `InvalidArgument` if the group is unknown. */
-export function findMachines(node: NodeMachines, group: string): GroupMachines {
+export function findMachines(node: NodeMachines, group: string): GroupInstances {
   if (isChildGroup(group))
     return { machines: selectEntities(findMachines(node, getRootGroup(group)).machines), membership: false };
   const { groups = {}, machines, membership = false } = node;
@@ -40,7 +44,7 @@ export function findMachines(node: NodeMachines, group: string): GroupMachines {
   const table = hasPlacement(node) && { [PLACEMENT_NAME]: new PlacementTable() };
   const found =
     group === DEFAULT_GROUP ? machines && { machines: { ...machines, ...table }, membership } : findOther();
-  if (found) return { machines: found.machines, membership: found.membership ?? false };
+  if (found) return { machines: createInstances(found.machines), membership: found.membership ?? false };
   const option = group === DEFAULT_GROUP ? 'machines' : 'groups';
   throw new DecoraftError(
     'InvalidArgument',

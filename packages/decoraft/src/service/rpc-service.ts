@@ -104,9 +104,13 @@ function createMistake(className: string, member: string, what: string): Decoraf
  * Base class of services. Clients call the methods decorated with `@rpc` on any node. Fields are local to
  * each node and process: put data that all nodes must agree on into a machine.
  *
+ * With `static readonly service`, the generator adds the class to `services` and to the `AppClient` under that name.
+ *
  * @example
  * ```ts
  * export class Greeter extends RpcService {
+ *   static readonly service = 'greeter';
+ *
  *   @rpc greet(name: string): string { return `hello ${name}`; }
  *   @rpc async *count(to: number): AsyncGenerator<number> { for (let n = 1; n <= to; n++) yield n; }
  *   @rpc async sum(values: AsyncIterable<number>): Promise<number> { … }

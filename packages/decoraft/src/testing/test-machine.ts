@@ -1,7 +1,9 @@
 import {
   type CheckAccess,
+  createInstances,
   DecoraftError,
   getErrorMessage,
+  type InstancesOrFactories,
   prependFrames,
   type Principal,
   toPrincipal,
@@ -31,6 +33,7 @@ import {
   type EventSource,
   type Entities,
   getOperations,
+  getStatedName,
   type IndexRef,
   type NondeterministicCommand,
   readStack,
@@ -42,7 +45,7 @@ import {
 } from '../state-machine/index.js';
 import { TestServices } from './test-services.js';
 
-type Machines = Readonly<Record<string, StateMachine>>;
+type Machines = InstancesOrFactories<StateMachine>;
 
 export interface TestMachineOptions<Receivers extends Machines = Machines> {
   /** Log time at the start, in milliseconds since 1970, above 0. 2030-01-01T00:00:00Z by default. */
@@ -50,13 +53,17 @@ export interface TestMachineOptions<Receivers extends Machines = Machines> {
   /** The first value of {@link TestMachineControls.$principal}. */
   readonly principal?: Principal;
   /**
-   * The name under which the machine is registered, for messages and `ref`. The name of its class by default.
+   * The name under which the machine is registered, for messages and `ref`. By default the name that its class
+   * states, or else the name of the class.
    */
   readonly name?: string;
-  /** Further machines or entities by name, for its messages and steps. `$receivers` has their operations. */
+  /**
+   * Further machines or entities by name, for its messages and steps, such as the generated `machines`. The machine
+   * under test takes the place of its own entry there. `$receivers` has their operations.
+   */
   readonly receivers?: Receivers;
   /** The services that workflows call, by name. For a fake, replace methods of an instance, as `vi.spyOn` does. */
-  readonly services?: Readonly<Record<string, Service>>;
+  readonly services?: InstancesOrFactories<Service>;
 }
 
 /**
@@ -122,12 +129,14 @@ interface TestKeys<Machine extends StateMachine> {
   keys(): string[];
 }
 
+type Created<Given> = Extract<Given extends () => infer Machine ? Machine : Given, StateMachine>;
+
 interface TestReceivers<Receivers extends Machines> {
   /** The operations of {@link TestMachineOptions.receivers}, with the same time and caller. */
   readonly $receivers: {
-    readonly [Name in keyof Receivers]: Receivers[Name] extends Entities<infer Machine>
+    readonly [Name in keyof Receivers]: Created<Receivers[Name]> extends Entities<infer Machine>
       ? TestKeys<Machine> & TestIndexes<Machine>
-      : TestOperations<Receivers[Name]>;
+      : TestOperations<Created<Receivers[Name]>>;
   };
 }
 
@@ -224,7 +233,9 @@ class MachineDriver implements TestMachineControls {
   readonly #bugs: Bug[] = [];
 
   constructor(machine: StateMachine, timeMs: number, options: TestMachineOptions) {
-    const { name = getOperations(machine).machine, principal, receivers = {}, services = {} } = options;
+    const { principal, receivers = {}, services = {} } = options;
+    const className = getOperations(machine).machine;
+    const name = options.name ?? getStatedName(machine.constructor) ?? className;
     this.#timeMs = timeMs;
     this.#replica = new Replica(
       { encode: encodeValue, decode: decodeValue },
@@ -236,9 +247,10 @@ class MachineDriver implements TestMachineControls {
       },
     );
     this.#replica.register(name, machine);
-    for (const entry of Object.entries(receivers)) this.#replica.register(...entry);
+    const { [name]: _replaced, ...others } = receivers;
+    for (const entry of Object.entries(createInstances(others))) this.#replica.register(...entry);
     this.#name = name;
-    this.#services = new TestServices(services, {
+    this.#services = new TestServices(createInstances(services), {
       workflows: this.#replica.workflows,
       getTimeMs: () => this.#timeMs,
       apply: (proposal, caller) => this.#showBugs(() => this.#append(proposal, caller)),
@@ -247,8 +259,9 @@ class MachineDriver implements TestMachineControls {
     this.#apply(this.#replica.upgrades.createFirstProposal());
     this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
-    const [own, ...others] = this.#replica.machines.registered();
-    for (const other of others) this.$receivers[other.name] = this.#createMembers(other);
+    const [own] = this.#replica.machines.registered();
+    for (const each of this.#replica.machines.registered())
+      if (Object.hasOwn(receivers, each.name)) this.$receivers[each.name] = this.#createMembers(each);
     for (const [member, value] of Object.entries(this.#createMembers(own!)))
       Object.defineProperty(this, member, { value });
   }

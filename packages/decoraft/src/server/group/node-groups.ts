@@ -1,4 +1,12 @@
-import { DecoraftError, getErrorMessage, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
+import {
+  createInstances,
+  DecoraftError,
+  getErrorMessage,
+  type InstancesOrFactories,
+  type Logger,
+  Semaphore,
+  ThrottledLogger,
+} from '../../base/index.js';
 import type { NodeSettings } from '../../host/index.js';
 import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
 import { DEFAULT_GROUP, type GroupLimitOptions } from '../../protocol/index.js';
@@ -11,7 +19,7 @@ import { RaftService } from './raft-service.js';
 /** A Raft group in the option `groups`. Omitted settings, limits and sizes are those of the node. */
 export interface GroupDescription {
   /** Machines by name; must be the same on all nodes. */
-  readonly machines: Readonly<Record<string, StateMachine>>;
+  readonly machines: InstancesOrFactories<StateMachine>;
   /** Keeps a membership in this group, like the node's `membership` option in its main group. */
   readonly membership?: boolean;
   /** Overrides settings of the node. `quiesceIdleGroups` is true unless either sets it. */
@@ -130,7 +138,8 @@ export class NodeGroups {
     });
     try {
       if (group.onFatal) raft.once('failed', group.onFatal);
-      for (const [machine, instance] of Object.entries(group.machines)) raft.register(machine, instance);
+      for (const [machine, instance] of Object.entries(createInstances(group.machines)))
+        raft.register(machine, instance);
       Promise.resolve(group.onReplica?.(raft)).catch((thrown: unknown) =>
         logger.log('error', 'onReplica has rejected', { group: name, reason: getErrorMessage(thrown) }),
       );

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, DecoraftError, MAX_INT32 } from '../../base/index.js';
+import { type Clock, createDeferred, createInstances, DecoraftError, MAX_INT32 } from '../../base/index.js';
 import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
 import { Dashboards } from '../../dashboard/server.js';
 import type { HttpHandlers } from '../../http/index.js';
@@ -42,6 +42,12 @@ function registerServices(
 ): void {
   for (const [name, registration] of Object.entries(services)) {
     const { service, ...options } = isRegistration(registration) ? registration : { service: registration };
+    const stated: unknown = Reflect.get(service.constructor ?? Object, 'service');
+    // Further names are allowed, because runs of earlier releases may call a former one.
+    if (typeof stated === 'string' && !Object.hasOwn(services, stated)) {
+      const problem = `${service.constructor.name} states \`service = '${stated}'\`, but is registered as ${name}`;
+      throw new DecoraftError('InvalidArgument', `${problem}; pass \`services\` of generated/server.js`);
+    }
     server.register(name, service, { ...options, ready: started });
   }
 }
@@ -193,7 +199,7 @@ export async function assembleNode(
   const started = createDeferred<void>();
   // The caller receives the reason of a failed start, and no service may be waiting.
   started.promise.catch(() => undefined);
-  registerServices(server, node.services ?? {}, started.promise);
+  registerServices(server, createInstances(node.services ?? {}), started.promise);
   const placement =
     placing && new NodePlacement({ placement: placing, declarations, main: raft, groups, server, ports });
   const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isInTransit(group));

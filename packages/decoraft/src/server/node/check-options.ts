@@ -40,7 +40,7 @@ const NODE = is.options<NodeOptions>(
       'an object of functions by name, such as { orders: () => ({ machines }) }',
     ),
     placement: PLACEMENT,
-    services: is.recordOf(is.object, 'an object of services by name'),
+    services: is.recordOf(is.either('a service', is.object, is.callback), 'an object of services by name'),
     backup: is.matching("an object, such as { to: 's3://bucket/prefix' }", isObject),
     health: is.boolean,
     console: is.oneOf(true, false, 'open'),

@@ -1,4 +1,4 @@
-import type { Logger } from '../../base/index.js';
+import type { InstancesOrFactories, Logger } from '../../base/index.js';
 import type { HostSettings, NodeSettings } from '../../host/index.js';
 import type { GroupLimitOptions, GroupLimits } from '../../protocol/index.js';
 import type { ConnectionLimits, RpcLimits, Service } from '../../rpc/index.js';
@@ -72,8 +72,11 @@ export interface NodeDescription extends SecurityOptions {
    * only needs the address of this node.
    */
   readonly join?: JoinTarget;
-  /** Machines of the group `main` by name; must be the same on all nodes. */
-  readonly machines: Readonly<Record<string, StateMachine>>;
+  /**
+   * Machines of the group `main` by name, or functions that create them; must be the same on all nodes. Usually
+   * `machines` of `generated/server.js`, to which you can add others: `{ ...machines, jobs: new Queues() }`.
+   */
+  readonly machines: InstancesOrFactories<StateMachine>;
   /**
    * Keeps a membership in the group, which processes can join and observe. Must be the same on all nodes. See
    * `Membership`.
@@ -95,7 +98,7 @@ export interface NodeDescription extends SecurityOptions {
    * Additional RPC services by name, optionally each with its own ID, limits and interceptors. Calls that
    * arrive before the node has started wait within their deadlines.
    */
-  readonly services?: Readonly<Record<string, Service | ServiceRegistration>>;
+  readonly services?: InstancesOrFactories<Service | ServiceRegistration>;
   /**
    * Continuously backs up all groups to S3 or a directory. `startNode` also does if `DECORAFT_BACKUP` is set.
    */

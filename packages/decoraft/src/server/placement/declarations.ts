@@ -1,4 +1,4 @@
-import { DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
+import { createInstances, DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
 import { checkNodeSettings, resolveSettings } from '../../host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
 import { findDeclaration } from '../../placement/index.js';
@@ -120,7 +120,7 @@ export class Declarations {
 }
 
 function* listMachines({ machines, membership }: GroupDescription): Iterable<[string, StateMachine]> {
-  yield* Object.entries(machines);
+  yield* Object.entries(createInstances(machines));
   if (membership) yield [MEMBER_REGISTRY_NAME, new MemberRegistry()];
 }
 

@@ -1,4 +1,11 @@
-import { assertSameCopy, DecoraftError, is, parseOptions } from '../../base/index.js';
+import {
+  assertSameCopy,
+  createInstances,
+  DecoraftError,
+  type InstancesOrFactories,
+  is,
+  parseOptions,
+} from '../../base/index.js';
 import type { StateMachine } from './machine.js';
 import { copyFormerNames } from './renamed.js';
 import { instantiate } from '../realm/realm.js';
@@ -26,7 +33,8 @@ const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
 /**
  * Hosts one instance of a class per key, such as a room, a cart or a document. All share the log of their
  * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep
- * on disk, which no command can notice.
+ * on disk, which no command can notice. The generated `machines` calls this for each class with
+ * `static readonly entities`.
  *
  * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes.
  * @throws DecoraftError `InvalidArgument` for an instance instead of a class, or an invalid option.
@@ -58,10 +66,8 @@ export function getEntityOptions(machine: StateMachine): Required<EntityOptions>
 }
 
 /** Returns new instances of the entities among these machines, for the child of a split. */
-export function selectEntities(
-  machines: Readonly<Record<string, StateMachine>>,
-): Record<string, StateMachine> {
-  const selected = Object.entries(machines).flatMap(([name, machine]) => {
+export function selectEntities(machines: InstancesOrFactories<StateMachine>): Record<string, StateMachine> {
+  const selected = Object.entries(createInstances(machines)).flatMap(([name, machine]) => {
     const options = getEntityOptions(machine);
     if (!options) return [];
     const template = entities(machine.constructor as new () => StateMachine, options);

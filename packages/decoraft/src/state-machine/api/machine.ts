@@ -9,6 +9,7 @@ import {
 } from '../../base/index.js';
 import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
+import { type ClassOf, completeAddress, type InstanceOf, type MachineAddress } from './names.js';
 import { findQueryContext } from './query-context.js';
 
 /** Types that {@link DeepMutable} does not descend into. */
@@ -182,6 +183,11 @@ export function constructOn(self: StateMachine, construct: () => unknown): void 
  * rollback can read: write `private` instead.
  *
  * Every command is a transaction: if it throws, fields, tables, events, timers and messages are as before.
+ *
+ * A class states the name under which nodes store its data: `static readonly entities = 'notes'` for one instance
+ * per key, or `static readonly singleton = 'settings'` for a single machine. The generator then adds it to `machines`
+ * and to the `AppClient`. After a change of the name, `static readonly formerNames = ['memos']` keeps the data. A
+ * class without a name is registered by hand, and may be registered several times.
  */
 export abstract class StateMachine {
   static {
@@ -445,8 +451,8 @@ export abstract class StateMachine {
   }
 
   /**
-   * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts',
-   * to).deposit(amount)`. The message exists only if the running command succeeds. It runs as a command of its
+   * Sends a message to a machine or entity of this group: `this.send(Account, to).deposit(amount)`.
+   * The message exists only if the running command succeeds. It runs as a command of its
    * own, usually at the end of the same entry, with the principal of this command and without a session. Roles
    * and {@link access} are not checked, so make its command `internal`.
    * Its result is discarded. Messages from one sender to one receiver keep their order, also
@@ -456,20 +462,20 @@ export abstract class StateMachine {
    * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
    * dead letter, which `decoraft messages` retries or discards.
    *
-   * @param type The class of the receiver. Only gives the names and types of its commands.
-   * @param machine The name under which the receiver is registered.
-   * @param key The key of the receiver, if it is an entity.
+   * @param type The class of the receiver. Only gives its name, and the names and types of its commands.
+   * @param address The key of the receiver, if it is an entity. For a class that states no name, such as a
+   *   collection, its registered name comes first.
    * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
    *   unknown machine, and `InvalidArgument` for an invalid key, method or argument. Above the group's limits
    *   `messages` and `messageBytes`, the whole command is rolled back, even if it catches the error.
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
-  protected send<Machine extends StateMachine>(
-    type: abstract new (...args: never[]) => Machine,
-    machine: string,
-    key?: string,
-  ): MessageSender<Machine> {
+  protected send<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: MachineAddress<Type>
+  ): MessageSender<InstanceOf<Type>> {
     getRunning(this, 'send');
+    const [machine, key] = completeAddress(type, address);
     const get =
       (_target: object, method: string | symbol) =>
       (...args: unknown[]): void => {
@@ -477,7 +483,7 @@ export abstract class StateMachine {
         const to = { machine, key, firstName: getFirstName(type, String(method)) };
         timers.schedule(context.time, { delayMs: 0, method: String(method), args, to });
       };
-    return new Proxy({}, { get }) as MessageSender<Machine>;
+    return new Proxy({}, { get }) as MessageSender<InstanceOf<Type>>;
   }
 
   /**

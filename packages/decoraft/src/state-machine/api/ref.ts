@@ -3,8 +3,7 @@ import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../pr
 import { type EntityCaller, getSources } from '../realm/sources.js';
 import { getFirstName } from './decorators.js';
 import type { StateMachine } from './machine.js';
-
-type MachineClass<Machine> = abstract new (...args: never[]) => Machine;
+import { type ClassOf, completeAddress, type EntityAddress, type InstanceOf } from './names.js';
 
 /** The commands and queries of an entity, see {@link ref}. Other methods do not exist at run time. */
 export type EntityRef<Machine> = {
@@ -30,20 +29,29 @@ export interface IndexRef<Entry extends AnyIndexEntry> {
   count(prefix?: IndexPrefix<Entry>): number;
 }
 
+/** The arguments after the class that select its indexes. */
+type IndexesAddress<Type> = [Type] extends [{ readonly entities: string }]
+  ? []
+  : [Type] extends [{ readonly singleton: string }]
+    ? never
+    : [machine: string];
+
 export interface CreateRef {
-  <Machine extends StateMachine>(
-    type: MachineClass<Machine>,
-    machine: string,
-    key: string,
-  ): EntityRef<Machine>;
-  <Machine extends StateMachine>(type: MachineClass<Machine>, machine: string): IndexesRef<Machine>;
+  <Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: IndexesAddress<Type>
+  ): IndexesRef<InstanceOf<Type>>;
+  <Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: EntityAddress<Type>
+  ): EntityRef<InstanceOf<Type>>;
 }
 
 export interface Ref extends CreateRef {
   /** Like `ref`, but does not check the receiver's `roles` and `access`. Use it where your own code has decided. */
   readonly asSystem: CreateRef;
   /** Whether an entity has had a successful command, and was neither destroyed nor erased since. Checks no access. */
-  exists(type: MachineClass<StateMachine>, machine: string, key: string): boolean;
+  exists<Type extends ClassOf<StateMachine>>(type: Type, ...address: EntityAddress<Type>): boolean;
 }
 
 /**
@@ -64,9 +72,9 @@ export interface Ref extends CreateRef {
  * A class with `static readonly partitioned = true` only reaches its own partition: the keys that equal its own up
  * to the first slash. A split keeps those together. If any other class uses `ref`, its group cannot be split.
  *
- * @param type The class of the receiver. Only gives the names and types of its methods.
- * @param machine The name under which the receiver is registered with `entities(…)`. If it is a constant that
- *   the group lacks, a node warns at its start.
+ * @param type The class of the receiver. Only gives its name, and the names and types of its methods.
+ * @param address The key. For a class that states no name, its registered name comes first: `ref(Task, 'tasks', key)`.
+ *   If the name is a constant that the group lacks, a node warns at its start.
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
  *   `PermissionDenied`. They throw `InvalidArgument` above a limit, outside of the partition, for a command in a
  *   query, and for a command of an entity whose own command is still running. They throw `Unavailable` while an index
@@ -76,31 +84,36 @@ export interface Ref extends CreateRef {
  * ```ts
  * @cmd transfer(to: string, cents: number): void {
  *   this.withdraw(cents);
- *   ref.asSystem(Account, 'accounts', to).deposit(cents);
+ *   ref.asSystem(Account, to).deposit(cents);
  * }
  *
  * @qry page() {
- *   const { items } = ref(Task, 'tasks').byBoard({ prefix: [this.key], limit: 20 });
- *   return items.map(({ value }) => ref(Person, 'people', value).profile());
+ *   const { items } = ref(Task).byBoard({ prefix: [this.key], limit: 20 });
+ *   return items.map(({ value }) => ref(Person, value).profile());
  * }
  * ```
  */
 export const ref: Ref = /* @__PURE__ */ Object.assign(/* @__PURE__ */ createRef(true), {
   asSystem: /* @__PURE__ */ createRef(false),
-  exists: (_type: unknown, machine: string, key: string) => getCaller().exists(machine, key),
+  exists: (type: ClassOf<StateMachine>, ...address: readonly unknown[]) => {
+    const [machine, key] = completeAddress(type, address);
+    return getCaller().exists(machine, key!);
+  },
 });
 
 /** The target of all refs. Functions are not data, so no state and no result can contain a ref. */
 const NOT_DATA = (): void => {};
 
 function createRef(isGuarded: boolean): CreateRef {
-  return (type: MachineClass<StateMachine>, machine: string, ...address: readonly unknown[]) => {
+  return (type: ClassOf<StateMachine>, ...given: readonly unknown[]) => {
+    const address = completeAddress(type, given);
+    const [machine, key] = address;
     const get = (_target: object, name: string | symbol): unknown => {
       // Otherwise a ref would pass for a promise.
       if (typeof name === 'symbol' || name === 'then') return undefined;
       const target = { machine, method: getFirstName(type, name), isGuarded };
       // A key that is `undefined` by mistake must not select the indexes.
-      if (address.length > 0) return (...args: unknown[]) => getCaller().call(target, address[0], args);
+      if (address.length > 1) return (...args: unknown[]) => getCaller().call(target, key, args);
       const count = (prefix: unknown = []): number => getCaller().count(target, prefix);
       return Object.assign((range: unknown) => getCaller().list(target, range), { count });
     };

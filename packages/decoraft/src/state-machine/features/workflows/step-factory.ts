@@ -2,10 +2,10 @@
 import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import { getFirstName } from '../../api/decorators.js';
 import type { ValueCodec } from '../../api/machine.js';
+import { type ClassOf, completeAddress } from '../../api/names.js';
 import { checkReplySize } from '../../replica/execution/replies.js';
 import { StepLedger } from './step-ledger.js';
 import {
-  type ClassOf,
   type Fork,
   type MachineRequest,
   type MachineSteps,
@@ -71,24 +71,28 @@ export class StepFactory {
   }
 
   machines({ isForSystem }: Pick<MachineRequest, 'isForSystem'>): MachineSteps {
-    const address = (kind: MachineRequest['kind']) => (type: ClassOf<object>, target: string, key?: string) =>
-      this.#createStub(target, (name, member, args) => {
-        if (key !== undefined && typeof key !== 'string')
-          this.ledger.refuse(`the key of ${name} must be a string, got ${typeof key}`);
-        const method = kind === 'child' ? 'start' : member;
-        const firstName = getFirstName(type, method);
-        return {
-          kind,
-          name,
-          isCancellable: kind === 'query',
-          target,
-          method,
-          args,
-          key,
-          firstName,
-          isForSystem,
-        };
-      });
+    const address =
+      (kind: MachineRequest['kind']) =>
+      (type: ClassOf<object>, ...given: readonly unknown[]) => {
+        const [target, key] = this.#check('the receiver of a step', () => completeAddress(type, given));
+        return this.#createStub(target, (name, member, args) => {
+          if (key !== undefined && typeof key !== 'string')
+            this.ledger.refuse(`the key of ${name} must be a string, got ${typeof key}`);
+          const method = kind === 'child' ? 'start' : member;
+          const firstName = getFirstName(type, method);
+          return {
+            kind,
+            name,
+            isCancellable: kind === 'query',
+            target,
+            method,
+            args,
+            key,
+            firstName,
+            isForSystem,
+          };
+        });
+      };
     return { call: address('command'), query: address('query'), child: address('child') };
   }
 

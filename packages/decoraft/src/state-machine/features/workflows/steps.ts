@@ -9,6 +9,7 @@
  */
 import { is, parseOptions } from '../../../base/index.js';
 import type { StateMachine } from '../../api/machine.js';
+import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
 
 /** A part of a workflow. It does nothing until `yield*` runs it, which returns its result or throws. */
 export type Steps<Result> = Generator<StepRequest | Fork | Continuation, Result, unknown>;
@@ -102,21 +103,20 @@ export interface ChildSteps<Child extends Runnable> {
   readonly run: CommandStep<Child, 'start', StepResult<ResultOf<Child['run']>>>;
 }
 
-export type ClassOf<Instance> = abstract new (...args: never[]) => Instance;
-
 /** The steps that address a machine. `Workflow` documents the methods with the same names. */
 export interface MachineSteps {
-  call<Machine extends StateMachine>(
-    type: ClassOf<Machine>,
-    machine: string,
-    key?: string,
-  ): CommandSteps<Machine>;
-  query<Machine extends StateMachine>(
-    type: ClassOf<Machine>,
-    machine: string,
-    key?: string,
-  ): QuerySteps<Machine>;
-  child<Child extends Runnable>(type: ClassOf<Child>, machine: string, id?: string): ChildSteps<Child>;
+  call<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: MachineAddress<Type>
+  ): CommandSteps<InstanceOf<Type>>;
+  query<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: MachineAddress<Type>
+  ): QuerySteps<InstanceOf<Type>>;
+  child<Type extends ClassOf<Runnable>>(
+    type: Type,
+    ...address: ChildAddress<Type>
+  ): ChildSteps<InstanceOf<Type>>;
 }
 
 /** The description of a step that a workflow needs to run next. */

@@ -19,13 +19,13 @@ import {
   type RoleOptions,
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
+import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
 import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';
 import type {
   ChildSteps,
-  ClassOf,
   CommandSteps,
   MachineSteps,
   QuerySteps,
@@ -117,7 +117,7 @@ function wrapSignalMethod(method: SignalMethod, member: string, options: SignalO
 
 /**
  * Base class of workflows: code that calls machines and services in turn, and continues after any failure of a node.
- * Register it with `entities(…)`: each key is the ID of one run.
+ * Its runs are entities: each key is the ID of one run.
  *
  * After a restart, and at other times, the method {@link run} starts again from its first line, and receives the
  * recorded outcomes of its earlier steps. So the method must be deterministic, like a command. A run stays on the
@@ -136,9 +136,11 @@ function wrapSignalMethod(method: SignalMethod, member: string, options: SignalO
  * @example
  * ```ts
  * export class Trial extends Workflow {
+ *   static readonly entities = 'trials';
+ *
  *   @workflow *run(user: string): Steps<void> {
  *     yield* this.sleep(14 * DAY_MS);
- *     yield* this.call(Account, 'accounts', user).endTrial();
+ *     yield* this.call(Account, user).endTrial();
  *     yield* this.service<Mail>('mail').send(user, 'Your trial has ended');
  *   }
  * }
@@ -329,45 +331,49 @@ export abstract class Workflow extends StateMachine {
    * Roles are not checked, but the receiver's `access` must admit the starter, or the step throws `PermissionDenied`.
    * For a class without `access`, the run of a user needs {@link asSystem}.
    *
-   * @param type The class of the receiver. It only provides the names and types of the commands.
-   * @param machine The name under which the receiver is registered.
-   * @param key The key of the receiver, if it is an entity.
+   * @param type The class of the receiver. It only provides its name, and the names and types of the commands.
+   * @param address The key of the receiver, if it is an entity. For a class that states no name, its registered name
+   *   comes first.
    */
-  protected call<Machine extends StateMachine>(
-    type: ClassOf<Machine>,
-    machine: string,
-    key?: string,
-  ): CommandSteps<Machine> {
-    return getStepFactory(this).machines(FOR_STARTER).call(type, machine, key);
+  protected call<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: MachineAddress<Type>
+  ): CommandSteps<InstanceOf<Type>> {
+    return getStepFactory(this)
+      .machines(FOR_STARTER)
+      .call(type, ...address);
   }
 
   /**
    * Like {@link call}, for the `@qry` methods of a machine. A query sees the effects of all earlier steps, and its
    * result is recorded. The state may change before the next step, so check a condition in the command that needs it.
    */
-  protected query<Machine extends StateMachine>(
-    type: ClassOf<Machine>,
-    machine: string,
-    key?: string,
-  ): QuerySteps<Machine> {
-    return getStepFactory(this).machines(FOR_STARTER).query(type, machine, key);
+  protected query<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: MachineAddress<Type>
+  ): QuerySteps<InstanceOf<Type>> {
+    return getStepFactory(this)
+      .machines(FOR_STARTER)
+      .query(type, ...address);
   }
 
   /**
-   * Like {@link call}, for a run of a workflow: `yield* this.child(Part, 'parts').run(…)` starts the child, and returns
+   * Like {@link call}, for a run of a workflow: `yield* this.child(Part).run(…)` starts the child, and returns
    * its result or throws its error. The child has its own journal, and is cancelled or terminated with its parent. If
    * another caller stops it, the step throws `CommandRejected` with the code `child-stopped`.
    *
    * While the starter's quotas have no room for the child, the run is paused, and tries again at least once a minute.
    *
-   * @param id By default, an ID that no user can guess.
+   * @param address The ID of the child run; by default, an ID that no user can guess. For a class that states no name,
+   *   its registered name comes first.
    */
-  protected child<Child extends Runnable>(
-    type: ClassOf<Child>,
-    machine: string,
-    id?: string,
-  ): ChildSteps<Child> {
-    return getStepFactory(this).machines(FOR_STARTER).child(type, machine, id);
+  protected child<Type extends ClassOf<Runnable>>(
+    type: Type,
+    ...address: ChildAddress<Type>
+  ): ChildSteps<InstanceOf<Type>> {
+    return getStepFactory(this)
+      .machines(FOR_STARTER)
+      .child(type, ...address);
   }
 
   /**
@@ -387,7 +393,8 @@ export abstract class Workflow extends StateMachine {
    * other error, and a timeout, lead to another attempt. A missing method, an argument of the wrong type, and a result
    * that cannot be stored pause the run.
    *
-   * @param name The name of the service in the option `services`. Every node must have the service.
+   * @param name The name of the service in the option `services`. Every node must have the service. It is a
+   *   string because a release must not contain the code of a service. The generator compares it with the class.
    */
   protected service<Service>(name: string, options?: ServiceStepOptions): ServiceSteps<Service> {
     return getStepFactory(this).service(name, options);

@@ -118,7 +118,7 @@ export function createUnregisteredError({ name, names, release }: ActivatedOpera
   const missing = `release ${release} of machine ${unregistered}`;
   const problem = `the log contains ${missing}, but this build does not register it`;
   const remedies =
-    `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`. ` +
+    `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`, or list that in the \`formerNames\` of its class. ` +
     `To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority ` +
     'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;

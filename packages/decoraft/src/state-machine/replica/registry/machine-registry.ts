@@ -8,6 +8,7 @@ import {
 } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
+import { assertRegisteredAsStated } from '../../api/names.js';
 import { getFormerNames } from '../../api/renamed.js';
 import type { Features } from './seams.js';
 import type { MachineViews } from '../execution/machine-views.js';
@@ -77,6 +78,7 @@ export class MachineRegistry {
   /** See `ReplicaCore.register`. */
   register(name: string, original: StateMachine): void {
     const instance = this.#selectInstance(original);
+    assertRegisteredAsStated(original.constructor, name, getEntityOptions(original) !== undefined);
     const formerNames = getFormerNames(original);
     const newest = validateMachine(name, instance, getEntityOptions(instance), formerNames);
     const names = [...formerNames, name];
