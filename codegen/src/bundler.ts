@@ -8,9 +8,12 @@ import { digest } from './digest.js';
 /** On demand: most runs of the generator bundle nothing. */
 const loadEsbuild = () =>
   createRequire(import.meta.url)('esbuild') as {
+    version: string;
     buildSync: typeof buildSync;
     transformSync: typeof transformSync;
   };
+
+export const getBundlerVersion = (): string => loadEsbuild().version;
 
 /** The import of a layer in Decoraft's own machines. */
 export const LAYER = /^(?:\.\.\/)+([\w-]+\/index\.js)$/;
@@ -24,6 +27,15 @@ const COLLECTIONS = '@decoraft/collections';
 
 /** Replaces `import.meta`, which is a syntax error in the script of a release. */
 export const IMPORT_META = '$$meta';
+const SCRIPT_OPTIONS = {
+  define: { 'import.meta': IMPORT_META },
+  keepNames: true,
+  logLevel: 'silent',
+  sourcemap: 'inline',
+  sourcesContent: false,
+  target: 'es2022',
+} as const;
+const CODE_EXTENSIONS = ['.js', '.mjs', '.cjs', '.jsx', '.ts', '.mts', '.cts', '.tsx', '.json'];
 const INLINE_MAP = /^\/\/# sourceMappingURL=data:application\/json;base64,(.*)\n(?![^])/m;
 
 /** `@scope/name/file.js` → `@scope/name`. */
@@ -144,18 +156,99 @@ export function bundleClass({
   const { metafile, text } = start ? run(start) : first;
   const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
   return {
-    ...splitSourceMap(text, dirname(sourcePath)),
+    ...splitSourceMap(text, (path) => resolve(dirname(sourcePath), path)),
     hash: digest(text),
     required: [...new Set(required.map(({ path }) => path))],
   };
 }
 
-function splitSourceMap(output: string, directory: string): Pick<Bundle, 'findSource' | 'text'> {
+/** JavaScript with its source map. */
+export interface Output {
+  readonly text: string;
+  /** Takes a position in the text that counts from 0. Returns `undefined` for code that the bundler has added. */
+  readonly findSource: (line: number, column: number) => SourceLine | undefined;
+}
+
+/** Returns the absolute paths of the files that some imports name. Leaves out those that it cannot find. */
+export function resolveImports(
+  specifiers: readonly string[],
+  directory: string,
+  tsconfig: string | undefined,
+): ReadonlyMap<string, string> {
+  if (specifiers.length === 0) return new Map();
+  // The bundler reports no error for an import with a `catch`.
+  const entry = specifiers.map((specifier) => `import(${JSON.stringify(specifier)}).catch();`).join('');
+  const loader = Object.fromEntries(CODE_EXTENSIONS.map((extension) => [extension, 'empty' as const]));
+  const { imports } = build(entry, directory, { loader, ...(tsconfig && { tsconfig }) }).metafile.inputs[
+    '<stdin>'
+  ]!;
+  return new Map(
+    imports.flatMap(({ external, original, path }) =>
+      external ? [] : [[original ?? path, resolve(directory, path)]],
+    ),
+  );
+}
+
+/** Returns none for CommonJS code. */
+export function listExports(path: string): readonly string[] {
+  const { outputs } = build(`export * from ${JSON.stringify(path)};`, dirname(path), {}).metafile;
+  return Object.values(outputs).flatMap(({ exports }) => exports);
+}
+
+interface FileOptions {
+  readonly name: string;
+  readonly compilerOptions: object;
+  /** The expression that replaces each of some global names. */
+  readonly define: Readonly<Record<string, string>>;
+}
+
+/** Compiles TypeScript without imports and exports. @throws Error With the first problem. */
+export function compileFile(text: string, { compilerOptions, define, name }: FileOptions): Output {
+  const { code } = withFirstProblem(() =>
+    loadEsbuild().transformSync(text.replaceAll(/^\/\/# sourceMappingURL=.*/gm, ''), {
+      ...SCRIPT_OPTIONS,
+      define: { ...SCRIPT_OPTIONS.define, ...define },
+      loader: name.endsWith('x') ? 'tsx' : 'ts',
+      sourcefile: name,
+      tsconfigRaw: { compilerOptions },
+    }),
+  );
+  return splitSourceMap(code, () => name);
+}
+
+interface LibraryOptions {
+  readonly directory: string;
+  /** Whether the default import of CommonJS code ignores `__esModule`, as in Node.js. */
+  readonly isEsm: boolean;
+  /** Converts an absolute path for the source map. */
+  readonly toName: (path: string) => string;
+}
+
+/**
+ * Bundles a module without exports. The bundle requires Decoraft and the modules of Node.js.
+ *
+ * @throws Error With the first problem.
+ */
+export function bundleLibrary(entry: string, { directory, isEsm, toName }: LibraryOptions) {
+  const stdin = { contents: entry, resolveDir: directory, sourcefile: isEsm ? 'exports.mjs' : 'exports.js' };
+  const { metafile, text } = build(entry, directory, {
+    ...SCRIPT_OPTIONS,
+    format: 'cjs',
+    stdin,
+    tsconfigRaw: {},
+  });
+  return {
+    ...splitSourceMap(text, (path) => toName(resolve(directory, path))),
+    required: listImports(metafile).map(({ path }) => path),
+  };
+}
+
+function splitSourceMap(output: string, toName: (path: string) => string): Output {
   const [text = '', encoded = ''] = output.split(INLINE_MAP);
   const payload = JSON.parse(Buffer.from(encoded, 'base64').toString()) as SourceMapPayload;
   // A source is a URL, in which some characters are escaped.
   const sources = payload.sources.map((url) =>
-    resolve(directory, url.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent)),
+    toName(url.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent)),
   );
   const map = new SourceMap({ ...payload, sources });
   return {
@@ -177,17 +270,17 @@ export function toCommonJs(typeScript: string): string {
 const listImports = ({ outputs }: Metafile) => Object.values(outputs).flatMap(({ imports }) => imports);
 
 function build(contents: string, directory: string, options: BuildOptions) {
-  try {
-    const { metafile, outputFiles } = loadEsbuild().buildSync({
-      ...options,
+  const { metafile, outputFiles } = withFirstProblem(() =>
+    loadEsbuild().buildSync({
       stdin: { contents, resolveDir: directory },
+      format: 'esm',
+      ...options,
       absWorkingDir: directory,
       external: ['decoraft', ...RELEASES, ...(options.external ?? [])],
       bundle: true,
       platform: 'node',
       // Without the condition `module`, which Node.js does not know.
       conditions: [],
-      format: 'esm',
       keepNames: true,
       target: 'es2022',
       // A replica cannot wait for a release.
@@ -195,8 +288,14 @@ function build(contents: string, directory: string, options: BuildOptions) {
       metafile: true,
       write: false,
       logLevel: 'silent',
-    });
-    return { metafile, text: outputFiles[0]!.text };
+    }),
+  );
+  return { metafile, text: outputFiles[0]!.text };
+}
+
+function withFirstProblem<Result>(run: () => Result): Result {
+  try {
+    return run();
   } catch (cause) {
     const [first] = (cause as Partial<BuildFailure>).errors ?? [];
     if (!first) throw cause;

@@ -129,6 +129,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'realm',
     'api',
     'state semantics',
+    'modules',
     'replica/common',
     'replica/sessions',
     'replica/timers',
@@ -209,7 +210,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
-  'node:v8': ['sandbox', 'server'],
+  'node:v8': ['sandbox', 'server', 'codegen'],
   'node:vm': ['sandbox', 'project', 'server'],
   'node:inspector': ['sandbox'],
   'node:worker_threads': ['sandbox', 'server', 'storage', 'cli'],

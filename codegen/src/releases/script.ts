@@ -7,10 +7,9 @@
  */
 import { ts } from 'ts-morph';
 import { type Bundle, RELEASE, type SourceLine } from '../bundler.js';
-import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
-import { planTracking } from './generators.js';
-import { DRAWS_BYTES } from './random-pools.js';
-import { findLeafFunctions, type FunctionUses, readFunctionUses } from './tight-loops.js';
+import { emitGuardHelpers, type Insertion, planGuards } from '../modules/guards.js';
+import { planTracking } from '../modules/generators.js';
+import { findLeafFunctions, type FunctionUses, readFunctionUses } from '../modules/tight-loops.js';
 
 export interface Script extends MappedCode {
   /** The statements that must stay at the top level of the release. */
@@ -85,7 +84,6 @@ export function toScript(bundle: Bundle, options: ScriptOptions = {}): Script {
 
 function splitModules(text: string): readonly Module[] {
   // The guard of a random pool depends on the variables and pools of the whole bundle.
-  if (DRAWS_BYTES.test(text)) return [parseModule(text)];
   if (keptCharacters > MAX_KEPT_CHARACTERS) {
     kept.clear();
     keptCharacters = 0;

@@ -32,7 +32,7 @@ export interface CallGuard {
   fault: Error | undefined;
   /** Sets {@link fault}, and throws it. */
   stop(): never;
-  /** The release of a workflow passes each new generator that may have steps through this function. */
+  /** A release passes each new generator that may have steps through this function. */
   track(generator: Generator): Generator;
   /** A release passes each `new TypeError(…)` and the like of the user's own code through this function. */
   markDeliberate(error: unknown): unknown;

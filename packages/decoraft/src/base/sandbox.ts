@@ -228,19 +228,14 @@ export function withoutLimits<Result>(work: () => Result): Result {
   }
 }
 
-/**
- * Runs optional work after a call has succeeded, such as a check. A fault ends the work, and does not fail the call.
- *
- * @param onFault Called after a fault.
- */
-export function ignoreFault(work: () => void, onFault: () => void): void {
+/** Runs optional work after a call has succeeded, such as a check. A fault ends the work, and does not fail the call. */
+export function ignoreFault(work: () => void): void {
   rethrowFault();
   try {
     work();
   } catch (thrown) {
     if (!callGuard.fault) throw thrown;
   }
-  if (callGuard.fault) onFault();
   callGuard.fault = undefined;
 }
 

@@ -373,8 +373,6 @@ export class ApplyLoop {
       try {
         // A newer snapshot has been installed since; its restore is already in the queue.
         if (stored?.index !== index || this.#isStopped) return;
-        // A variable of a module may have caused the divergence.
-        if (verification.hasDiverged) group.replica.reloadCode();
         await group.restore(stored, yieldToEventLoop);
       } finally {
         await stored?.close();

@@ -32,11 +32,8 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     }
     verification.noteReport(member.id, cause);
     // A large snapshot outlasts the request. The repeated request must not start another one.
-    if (offers.get(member.id)?.minIndex !== minIndex) {
-      // The cause may be a variable of a module in this process, which would spoil each copy.
-      replica.reloadCode();
+    if (offers.get(member.id)?.minIndex !== minIndex)
       offers.set(member.id, { minIndex, index: replica.appliedIndex });
-    }
     const { index } = offers.get(member.id)!;
     verification.noteUnrepeatable(index);
     return node.snapshots.offer(member.id, index);

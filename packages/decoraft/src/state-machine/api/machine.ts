@@ -349,7 +349,11 @@ export abstract class StateMachine {
   }
 
   constructor() {
-    return substitute && Object.getPrototypeOf(substitute) === new.target.prototype ? substitute : this;
+    if (!substitute || Object.getPrototypeOf(substitute) !== new.target.prototype) return;
+    const self = substitute;
+    // A time limit may end the rest of the construction without the `finally` of `constructOn`.
+    substitute = undefined;
+    return self;
   }
 
   /**

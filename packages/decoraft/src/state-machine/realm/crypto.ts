@@ -34,8 +34,7 @@ function fill<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
   const sources = getSources();
   if (!sources.fillSecret)
     throw new TypeError(
-      'crypto has no random values while a module loads, or in a constructor, migration, index or ' +
-        'access rule; create the value in a command',
+      'crypto has no random values in a constructor, migration, index or access rule; create the value in a command',
     );
   sources.fillSecret(bytes);
   return bytes;

@@ -9,24 +9,33 @@ type Members = Record<string, unknown>;
 export interface Globals {
   /** These hide the globals of the same names. */
   readonly variables: Members & { readonly Date: unknown; readonly Function: unknown };
-  /** Returns the realm's version of a module such as `node:crypto`, or of a member such as `process.env`. */
-  adaptImport(path: string, original: unknown): unknown;
+  /** Returns the realm's version of a module such as `node:crypto`. */
+  adaptModule(specifier: string, original: unknown): unknown;
+}
+
+/** A symbol, or a path such as `process.env.TZ`. */
+export type GlobalProperty = string | symbol;
+
+/** Holds the values that code assigns to properties of global objects. Like its own variables, they end with the call. */
+export interface GlobalChanges {
+  read(property: GlobalProperty): unknown;
+  write(property: GlobalProperty, value: unknown): void;
 }
 
 /** The enumerable globals of the platform. The program or one of its libraries has assigned any other. */
 const ENUMERABLE_GLOBALS =
   /^(?:(?:set|clear)(?:Timeout|Interval|Immediate)|queueMicrotask|structuredClone|atob|btoa|fetch)$/;
 
-export function createGlobals(): Globals {
+export function createGlobals(changes: GlobalChanges): Globals {
   const crypto = overlay(globalThis.crypto, WEB_CRYPTO);
   const performance = overlay(globalThis.performance, { now, timeOrigin: 0 });
   const processMembers = {
-    env: { NODE_ENV: 'production', TZ: 'UTC' },
+    env: divertChanges({ NODE_ENV: 'production', TZ: 'UTC' }, 'process.env', changes),
     hrtime: Object.assign((since?: [number, number]) => readHrtime(since), { bigint: readNanoseconds }),
     // lodash would take its `isMap` and `isSet` from here, which do not recognise the proxies of the state.
     binding: undefined,
     uptime: () => now() / 1_000,
-    getBuiltinModule: (name: string) => adaptImport(name, process.getBuiltinModule(name)),
+    getBuiltinModule: (name: string) => adaptModule(name, process.getBuiltinModule(name)),
   };
   const modules = new Map<string, Members>([
     ['crypto', { ...NODE_CRYPTO, webcrypto: crypto }],
@@ -34,25 +43,21 @@ export function createGlobals(): Globals {
     ['process', processMembers],
   ]);
 
-  function adaptImport(path: string, original: unknown): unknown {
-    const [name = '', member] = path.replace(/^node:/, '').split('.');
-    const members = modules.get(name);
-    if (!members) return original;
-    if (member !== undefined) return members[member] ?? original;
-    const module = overlay(original as object, members);
-    if ('default' in module) module['default'] = module;
-    return module;
+  function adaptModule(specifier: string, original: unknown): unknown {
+    const members = modules.get(specifier.replace(/^node:/, ''));
+    return members ? overlay(original as object, members) : original;
   }
 
-  const global = overlay(globalThis, {}, listStandardGlobals());
+  const standard = overlay(globalThis, {}, listStandardGlobals());
+  const global = divertChanges(standard, 'globalThis', changes);
   const variables: Globals['variables'] = {
-    Date: createDateConstructor(),
+    Date: divertMethod(createDateConstructor(), 'now', changes),
     Function: createFunctionConstructor(() => variables),
     Intl: copy(Intl, createIntlServices()),
-    Math: copy(Math, { random: () => getSources().random() }),
+    Math: divertMethod(copy(Math, { random: () => getSources().random() }), 'random', changes),
     crypto,
     performance,
-    process: overlay(globalThis.process ?? {}, processMembers),
+    process: divertChanges(overlay(globalThis.process ?? {}, processMembers), 'process', changes),
     // A library may keep this function while it loads, and call it with proxies: see `state/structured-clone.ts`.
     structuredClone: (...args: Parameters<typeof structuredClone>) => structuredClone(...args),
     globalThis: global,
@@ -62,8 +67,34 @@ export function createGlobals(): Globals {
     navigator: undefined,
     Temporal: undefined,
   };
-  Object.assign(global, variables);
-  return { variables, adaptImport };
+  Object.assign(standard, variables);
+  return { variables, adaptModule };
+}
+
+/** Returns a view of an object that never writes to it. */
+function divertChanges(object: Members, path: string, changes: GlobalChanges): Members {
+  const toProperty = (key: string | symbol): GlobalProperty =>
+    typeof key === 'symbol' ? key : `${path}.${key}`;
+  const write = (key: string | symbol, value: unknown): boolean => {
+    changes.write(toProperty(key), value);
+    return true;
+  };
+  return new Proxy(object, {
+    get: (target, key) => changes.read(toProperty(key)) ?? Reflect.get(target, key),
+    has: (target, key) => key in target || changes.read(toProperty(key)) !== undefined,
+    set: (_target, key, value) => write(key, value),
+    defineProperty: (_target, key, property) => write(key, property.value ?? property.get?.()),
+    deleteProperty: (_target, key) => write(key, undefined),
+  });
+}
+
+/** The same for one method that libraries such as seedrandom replace. A proxy would slow the other methods down. */
+function divertMethod<Owner extends object>(owner: Owner, name: string, changes: GlobalChanges): Owner {
+  const method: unknown = Reflect.get(owner, name);
+  return Object.defineProperty(owner, name, {
+    get: () => changes.read(name) ?? method,
+    set: (value) => changes.write(name, value),
+  });
 }
 
 /** Leaves out settings such as those of zod, which all copies of that library share through `globalThis`. */

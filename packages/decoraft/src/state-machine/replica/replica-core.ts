@@ -52,7 +52,6 @@ import { assertNeedsNoKeys, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './registry/instances.js';
 import { MachineRegistry } from './registry/machine-registry.js';
 import { PinnedCode } from './registry/pinned-code.js';
-import { Reloader } from './registry/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './upgrades.js';
 import type { RegisteredMachine } from './machines/registration.js';
@@ -120,9 +119,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly codec: ValueCodec;
   readonly options: Options;
   readonly features = new Features();
-  readonly #reloader: Reloader = new Reloader(this);
   readonly digest = new CallDigest();
-  readonly calls: UserCalls = new UserCalls(this.#reloader, this.digest);
+  readonly calls: UserCalls = new UserCalls(this.digest);
 
   // The replicated state.
   readonly tickets: SessionTickets = new SessionTickets(this);
@@ -191,7 +189,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       tables,
       project: options.project,
       connect: (version) => bindEvents(copyMachine(version, { onBug: options.onBug })),
-      bindEvents,
       checkClass: (newest) => this.#checkClass(newest),
       host: (machine) => this.#host(machine),
     });
@@ -534,14 +531,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     machines.announce();
     for (const feature of this.features.all) feature.restored?.();
     this.rows.assertHealthy();
-  }
-
-  /**
-   * Makes all later calls run freshly evaluated releases, also in the other groups of this process. The state stays as
-   * it is.
-   */
-  reloadCode(): void {
-    this.#reloader.discardAll();
   }
 
   /** Frees the rows and their files. The replica cannot be used afterwards. */

@@ -1,34 +1,16 @@
 /**
  * # The lines of released code
  *
- * A release keeps its code as a string, which no compiler or bundler changes. That string runs as a script with
+ * A release keeps each module as a string, which no compiler or bundler changes. That string runs as a script with
  * a name of its own. So a frame of a stack has the same position in every build, and one map leads to its source.
- *
- * Releases may share lines, such as those of a package. They share only text: each release runs its whole
- * script, and so has variables of its own.
  */
-import { findCallerFile, stableHash } from '../../base/index.js';
-import type { StateMachine } from '../api/machine.js';
-import { addScript } from './evaluations.js';
-import { loadInRealm, type RealmOptions } from '../realm/realm.js';
+import { stableHash } from '../../base/index.js';
 
-/** The body of a function that returns a class. Old release files must keep working, so this is a format. */
-export interface ReleasedScript extends MappedCode {
-  /** See `Code.release`. */
-  readonly release: number;
-  /** The values that the code imports, by their names in it. */
-  readonly variables: Readonly<Record<string, unknown>>;
-  readonly realm: RealmOptions;
-  /** The lines to insert into the code, in order. */
-  readonly shared?: readonly SharedLines[];
-}
-
-/**
- * The lines of `module` from `start` until before `end` precede the script's own line `at`. All count from 0.
- */
-type SharedLines = readonly [at: number, module: MappedCode, start: number, end: number];
-
-interface MappedCode {
+/** One file of the user, or one library. Old release files must keep working, so this is a format. */
+export interface ModuleCode {
+  /** Such as `src/note.machine.ts` or `zod`. */
+  readonly name: string;
+  /** The body of a function. */
   readonly code: string;
   /** Paths from the directory of the lock. */
   readonly sources: readonly string[];
@@ -42,8 +24,6 @@ interface MappedCode {
   readonly lines: string;
 }
 
-type ReleasedClass = abstract new (...args: never[]) => StateMachine;
-
 /** A part of a line of code that comes from one line of a source. */
 interface LinePart {
   /** The number of characters before the part. */
@@ -54,7 +34,7 @@ interface LinePart {
   readonly line: number;
 }
 
-export type LineMap = Pick<MappedCode, 'lines' | 'sources'>;
+export type LineMap = Pick<ModuleCode, 'lines' | 'sources'>;
 
 /** The port to the sources on this computer. `origin` is the path or URL of the file that contains a script. */
 export interface LocalSources {
@@ -66,7 +46,8 @@ export interface LocalSources {
 
 interface LoadedScript {
   readonly release: number;
-  readonly readParts: () => readonly LinePart[][];
+  readonly map: LineMap;
+  ownerCount: number;
   parts?: readonly LinePart[][];
 }
 
@@ -75,6 +56,9 @@ const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
 
 /** The scripts that have run, by name. A map is only kept once a stack has needed it. */
 const loaded = new Map<string, LoadedScript>();
+const unloading = /* @__PURE__ */ new FinalizationRegistry((name: string) => {
+  if (--loaded.get(name)!.ownerCount === 0) loaded.delete(name);
+});
 let localSources: LocalSources | undefined;
 
 /** Applies to the scripts that run from now on. It only affects stacks and debuggers. */
@@ -82,40 +66,39 @@ export function setLocalSources(sources: LocalSources): void {
   localSources = sources;
 }
 
-/** Runs the modules of a release, and returns its class. Called by release files, not by users. */
-export function runScript(script: ReleasedScript): ReleasedClass {
-  const { realm, release, shared = [], variables } = script;
-  const code = assembleLines(script, (part) => part.code.split('\n')).join('\n');
-  const modules = new Set(shared.map(([, module]) => module));
-  const maps = [script, ...modules].flatMap(({ lines, sources }) => [sources.join(), lines]);
-  // The ID would not do: two releases with the same ID may differ in their lines.
-  const name = `decoraft-release-${release}-${stableHash([code, ...maps].join()).toString(16)}`;
-  const origin = findCallerFile(runScript) ?? '';
-  const moved = localSources?.findLines(origin, code);
-  const readParts = () => (moved ? parseLines(moved) : assembleLines(script, parseLines));
-  loaded.set(name, { release, readParts });
+interface ScriptOptions {
+  /** See `ReleasedProgram`. */
+  readonly release: number;
+  readonly origin: string;
+  /** Stacks have the lines of the module for as long as this object lives. */
+  readonly owner: object;
+}
+
+/** Runs the code of a module. @param variables They hide the globals of the same names. */
+export function runModule(
+  module: ModuleCode,
+  variables: object,
+  { origin, owner, release }: ScriptOptions,
+): void {
+  const { code, lines, sources } = module;
+  // The ID of the release would not do: two with the same ID may differ in their lines.
+  const name = `decoraft-release-${release}-${stableHash([code, sources, lines].join()).toString(16)}`;
+  const local = sources.every((path) => path.includes('node_modules/')) ? undefined : localSources;
+  const map = local?.findLines(origin, code) ?? { lines, sources };
+  loaded.set(name, { release, map, ownerCount: (loaded.get(name)?.ownerCount ?? 0) + 1 });
+  unloading.register(owner, name);
   // The head of the function takes the first line.
-  const sourceMap = localSources?.createSourceMap(origin, [[], ...readParts()]);
+  const sourceMap = local?.createSourceMap(origin, [[], ...parseLines(map)]);
   // Debuggers accept `//@`. Node.js would also rewrite stacks after `//#`, which then lack the release's number.
   const comments = `//# sourceURL=${name}${sourceMap ? `\n//@ sourceMappingURL=${sourceMap}` : ''}`;
-  let run: ((...globals: unknown[]) => (...values: unknown[]) => ReleasedClass) | undefined;
-  const load = (globals: object, values: object): ReleasedClass => {
-    // The globals have a function of their own, because the code may declare the same names.
-    const head = `((${Object.keys(globals).join()}) => function (${Object.keys(values).join()}) { 'use strict';`;
-    // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
-    run ??= globalThis.eval(`${head}\n${code}\n})\n${comments}`);
-    return run!(...Object.values(globals))(...Object.values(values));
-  };
-  const hasLibraries = [script, ...modules].some(({ sources }) => sources.some(isLibrary));
-  const type = addScript(() => loadInRealm(realm, variables, load), hasLibraries);
-  return type;
+  // The variables have a function of their own, because the code may declare the same names.
+  const head = `((${Object.keys(variables).join()}) => function () { 'use strict';`;
+  // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
+  globalThis.eval(`${head}\n${code}\n})\n${comments}`)(...Object.values(variables))();
 }
 
 /** A linked package is outside of `node_modules`, but its files are JavaScript. */
 const isLibrary = (path: string): boolean => /node_modules\/|\.[cm]?js(?::\d+)?$/.test(path);
-
-/** Whether the stack has a function of a library in a release. */
-export const isLibraryRunning = (): boolean => listRunningPlaces().some(isLibrary);
 
 /** Returns the innermost line of a release on the stack that is not in a library, such as `src/account.machine.ts:7`. */
 export const findRunningLine = (): string | undefined =>
@@ -160,28 +143,10 @@ export function toSourceStack(stack: string): string {
 function findPlace(name: string, line: string, column: string): string | undefined {
   const known = loaded.get(name);
   if (!known) return undefined;
-  known.parts ??= known.readParts();
+  known.parts ??= parseLines(known.map);
   // Stacks count from 1, and the head of the function takes the first line.
   const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
   return part && `${part.path}:${part.line}`;
-}
-
-/** Returns an item for each line of the whole script, including the shared lines. */
-function assembleLines<Line>(
-  script: ReleasedScript,
-  read: (part: MappedCode) => readonly Line[],
-): readonly Line[] {
-  const own = read(script);
-  const linesByModule = new Map<MappedCode, readonly Line[]>();
-  const pieces: (readonly Line[])[] = [];
-  let next = 0;
-  for (const [at, module, start, end] of script.shared ?? []) {
-    const lines = linesByModule.get(module) ?? read(module);
-    linesByModule.set(module, lines);
-    pieces.push(own.slice(next, at), lines.slice(start, end));
-    next = at;
-  }
-  return [...pieces, own.slice(next)].flat();
 }
 
 function parseLines({ lines, sources }: LineMap): readonly LinePart[][] {

@@ -14,8 +14,6 @@
  */
 import { compareText, MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
-import { hasLibraries } from './evaluations.js';
-import { hasRestarted, noteAbort, noteInterruption } from './interruptions.js';
 import type { Digest } from './digest.js';
 import { Intake, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
@@ -85,7 +83,6 @@ export class UndoLog implements Owner {
 
   /** Must precede the command. {@link prepare} and {@link commit} follow it, or else {@link rollBack}. */
   open(): void {
-    if (hasRestarted()) this.abort();
     this.#wrapFields();
   }
 
@@ -122,16 +119,12 @@ export class UndoLog implements Owner {
 
   /** Marks the run as aborted if an error shows that native code has received a proxy. */
   noteError(thrown: unknown): void {
-    if (!(thrown instanceof Error && PROXY_REJECTED.test(thrown.message))) return;
-    this.isAborted = true;
-    // The functions that this error has ended are not on the stack any more.
-    if (hasLibraries(this.#fields.constructor)) noteInterruption();
+    if (thrown instanceof Error && PROXY_REJECTED.test(thrown.message)) this.isAborted = true;
   }
 
   /** Ends the run before something happens that could not be undone. */
   abort(): never {
     this.isAborted = true;
-    noteAbort(this.#fields);
     throw ABORTED;
   }
 

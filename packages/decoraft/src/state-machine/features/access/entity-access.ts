@@ -22,7 +22,6 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { AccessRequest, Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
 import { assertAccessDeclared, getAccess } from './declaration.js';
-import { isDiscarded } from '../../state/evaluations.js';
 import type { Root } from '../../replica/calls/nested-calls.js';
 import { admitsEverybody, findRefusal } from './verdict.js';
 
@@ -107,14 +106,10 @@ export class EntityAccess implements Feature, Guard {
 
   /** Returns the subscriptions that must end. If the rule cannot decide, those are all that depend on it. */
   #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
-    const { calls, machines } = this.#core;
     try {
-      return calls.runLogged(describeRule(entity, entity.key), () => {
-        const instances = machines.getInstances(entity.id);
-        const isReplaced = isDiscarded(entity.instance.constructor) && instances.keys!.exists(entity.key);
-        const current = isReplaced ? instances.read(entity.key) : entity;
-        return [...this.#findRefused(current)];
-      });
+      return this.#core.calls.runLogged(describeRule(entity, entity.key), () => [
+        ...this.#findRefused(entity),
+      ]);
     } catch (thrown) {
       if (thrown instanceof CallFailed || isBuilding(thrown))
         return [...this.#listSubscriptionsOfUsers(entity)];

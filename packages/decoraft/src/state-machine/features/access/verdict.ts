@@ -43,7 +43,7 @@ export function findRefusal(request: AccessRequest, rules: RuleRunner): Refusal 
   const roleRefusal = nested && findRoleRefusal(request, nested, caller);
   if (roleRefusal || !isUser || access === 'everybody') return roleRefusal;
   if (!range && key === undefined) return { reason: 'the events of all keys need the role decoraft:backend' };
-  if (typeof access === 'function') return runRule(request, access, caller, rules);
+  if (typeof access === 'function') return runRule(request, caller, rules);
   const owner = range ? getPrefix(request)[0] : key;
   if (owner === caller.id) return undefined;
   return {
@@ -93,18 +93,15 @@ function findRoleRefusal(
   return { reason, isUndeclared: true };
 }
 
-function runRule(
-  request: AccessRequest,
-  rule: (...args: never[]) => boolean,
-  caller: Principal,
-  rules: RuleRunner,
-): Refusal | undefined {
+function runRule(request: AccessRequest, caller: Principal, rules: RuleRunner): Refusal | undefined {
   const { key, machine, method, range } = request;
   const subject = `the access rule of ${range ? 'the index' : 'its class'}`;
   const decide = (state: StateMachine): unknown => {
     const args = range
       ? [caller, getPrefix(request)]
       : [caller, key, state, { kind: method.kind, method: method.name }];
+    // A rule may be a closure, of which each call has its own.
+    const rule = findAccess(request) as (...args: never[]) => boolean;
     return forbidContext('access', () => Reflect.apply(rule, machine.instance.constructor, args));
   };
   const partition = range && findIndexPartition(machine.table, method.name, range.prefix);

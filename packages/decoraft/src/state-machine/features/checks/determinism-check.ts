@@ -22,7 +22,6 @@ import { adoptState, isState, resetMachineState } from '../../state/machine-stat
 import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
 import { getTable, hideTables } from '../../state/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
-import { noteInterruption } from '../../state/interruptions.js';
 import { instantiate } from '../../realm/realm.js';
 
 /** One run of a command, with copies of its output. */
@@ -292,7 +291,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     ignoreFault(() => {
       const differed = this.#compare(transaction, first, before);
       if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
-    }, noteInterruption);
+    });
     if (first.failure) throw first.failure.thrown;
   }
 

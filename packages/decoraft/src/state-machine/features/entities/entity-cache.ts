@@ -64,11 +64,6 @@ export class EntityCache {
     this.#budget.trim();
   }
 
-  /** Returns the next entities in turn, so that repeated calls reach all of them. */
-  takeTurns(limit: number): readonly Entity[] {
-    return Array.from({ length: Math.min(limit, this.size) }, () => this.#advance()!);
-  }
-
   #count(entity: Entity, bytes: number): void {
     this.#bytes += bytes - entity.bytes;
     this.#budget.resize(entity, bytes);

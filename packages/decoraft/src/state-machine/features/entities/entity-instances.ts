@@ -53,7 +53,6 @@ export function createEntityInstances(store: EntityStore, core: ReplicaCore): In
     },
     decode: (version, _table, stored) => store.decode(stored, version),
     restored: () => store.restored(),
-    reloaded: () => store.reloaded(),
     beforeSwitch: () => store.noteSwitch(),
     behaviourChanged: (before) => store.beginMigration(before),
   };

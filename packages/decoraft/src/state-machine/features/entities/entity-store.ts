@@ -44,8 +44,6 @@ import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/** Each may have to be encoded, so a reload does not visit the whole cache. */
-const VISITS_PER_RELOAD = 2_000;
 const MAX_FAILURE_LENGTH = 500;
 
 /** An entity whose size deserves a warning. */
@@ -214,7 +212,6 @@ export class EntityStore {
 
   /** Like {@link wake}, but does not mark the entity as failed. */
   wakeLocally(entity: Entity): RegisteredMachine {
-    entity.dropDiscarded();
     if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
     if (!entity.machine && entity.failure === undefined)
       this.#options.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
@@ -520,11 +517,6 @@ export class EntityStore {
   /** Finds the next timer. Only the whole snapshot says whether the rows are hidden. */
   restored(): void {
     this.#rows.listDue(0, 1);
-  }
-
-  /** An idle entity would keep all modules of its discarded evaluation in the heap, which the cache does not count. */
-  reloaded(): void {
-    for (const entity of this.#cache.takeTurns(VISITS_PER_RELOAD)) entity.dropDiscarded();
   }
 
   close(): void {

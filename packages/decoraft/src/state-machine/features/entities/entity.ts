@@ -19,7 +19,6 @@ import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer, NONE } from './record.js';
 import { type Indexed, toIndexed } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
-import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
 /** The members of `EntityStore` that its entities use. */
@@ -121,13 +120,6 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     this.state ??= decodeRecord(this.encode()).state;
   }
 
-  /** Drops the instance if its code is discarded. Runs no code of the class, and the record stays the same. */
-  dropDiscarded(): void {
-    if (!this.machine || !isDiscarded(this.machine.instance.constructor)) return;
-    if (this.exists) this.keepState();
-    this.machine = undefined;
-  }
-
   /** Returns the size of the key and the state of the awake entity. */
   measure(): number {
     this.#maxBytes = this.key.length + weighState([getFields(this.machine!)]);
@@ -175,7 +167,7 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     steps: readonly MigrationStep[] = [],
   ): RegisteredMachine {
     const { key } = this;
-    const type = getCurrentClass(active.instance.constructor as new () => StateMachine);
+    const type = active.instance.constructor as new () => StateMachine;
     const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();

@@ -32,7 +32,6 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
-import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** Describes a command that adds data, or may add data. */
 export interface Growth {
@@ -130,7 +129,6 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   );
   if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
 
-  restartIfInterrupted();
   const copy = instances.keys.copy(key);
   const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
   return core.commands

@@ -19,8 +19,7 @@ import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
 import { getSemantics } from '../../semantics/versions.js';
-import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
-import { findRealm, runInRealm } from '../../realm/realm.js';
+import { findRealm, runInRealm, type ScopeSlot } from '../../realm/realm.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -45,6 +44,8 @@ export class Playback {
   readonly #repeats = new Map<string, Set<number>>();
   readonly #context: WorkflowContext;
   readonly #options: PlaybackOptions;
+  /** A run keeps its top-level values from its first line to its last, like its local variables. */
+  readonly #scope: ScopeSlot = {};
   #playedCount = 0;
   /** Describes the first step of the journal that the code does not request. The playback ends there. */
   mismatch: string | undefined;
@@ -54,7 +55,7 @@ export class Playback {
     this.#options = options;
     this.steps = new StepFactory(codec, getSemantics(journal.semanticsVersion), isTracing);
     this.#context = new WorkflowContext(this.steps, journal);
-    this.instance = createWorkflowInstance(getCurrentClass(type), id, journal, this.#context);
+    this.instance = createWorkflowInstance(type, id, journal, this.#context);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
     this.replay = this.#runCode(() => new Replay(() => this.instance.run(...args), this.steps.ledger));
 
@@ -99,9 +100,8 @@ export class Playback {
     return `${hash}-${repeat}`;
   }
 
-  /** Each event is a call of its own, so that kept and new playbacks empty their random pools alike. */
   #runCode<Result>(code: () => Result): Result {
-    return runInRealm(findRealm(this.instance), this.#context.sources, code);
+    return runInRealm(findRealm(this.instance), this.#context.sources, code, this.#scope);
   }
 
   #getRepeats(hash: string): Set<number> {
@@ -174,6 +174,5 @@ export function keepPlayback(entity: StateMachine, playback: Playback, revision:
 export function takePlayback(entity: StateMachine, journal: Journal): Playback | undefined {
   const entry = kept.get(entity);
   kept.delete(entity);
-  const playback = entry && entry.revision === journal.revision ? entry.playback.deref() : undefined;
-  return playback && !isDiscarded(playback.instance.constructor) ? playback : undefined;
+  return entry && entry.revision === journal.revision ? entry.playback.deref() : undefined;
 }

@@ -44,7 +44,6 @@ import { rethrowFault } from '../../../base/index.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { createFixedSources } from '../../realm/sources.js';
 import { reportBug } from '../../state/bugs.js';
-import { hasRestarted, restartIfInterrupted } from '../../state/interruptions.js';
 import type { WriteObserver } from '../../state/object-graph.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { isHook } from '../common/delivery.js';
@@ -250,7 +249,7 @@ export class Transaction implements VerifiedTransaction {
   #changeState(observers: ChangeObservers, trace: Trace | undefined): void {
     const { machine } = this;
     if (!machine.isTransactional) return this.#tryOnce(UNPROTECTED, trace);
-    if (!this.#meter?.needsCheckpoint && !hasRestarted()) {
+    if (!this.#meter?.needsCheckpoint) {
       try {
         return this.#tryOnce(new LoggedFields(machine, observers), trace);
       } catch (thrown) {
@@ -261,7 +260,6 @@ export class Transaction implements VerifiedTransaction {
         if (refusal) throw refusal;
       }
     }
-    restartIfInterrupted();
     this.#tryOnce(new CheckpointedFields(machine, observers), trace);
   }
 

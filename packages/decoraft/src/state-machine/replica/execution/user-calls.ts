@@ -24,7 +24,6 @@ import { describeFault, type MachineId, readMany, type VerdictProposal } from '.
 import type { PausableWork } from '../common/pausable.js';
 import type { Section } from '../common/sections.js';
 import { SUSPENDED } from '../common/entry-result.js';
-import { runInterruptible } from '../../state/interruptions.js';
 import type { CallDigest } from './call-digest.js';
 
 export interface UserCall {
@@ -89,17 +88,6 @@ export function runAlone<Value>({ method }: UserCall, body: () => Value): Finish
   return result.kind === 'fault' ? { kind: 'threw', thrown: new CallFailed(method, result.fault) } : result;
 }
 
-/** Replaces the code that an interrupted call may have damaged: see `state/evaluations.ts`. */
-export interface CodeReloader {
-  discard(machine: MachineId): void;
-  /**
-   * Replaces the instances of a machine, if its code is discarded. Only throws a fault of the running call.
-   *
-   * @param limit Runs the work as a call of its own.
-   */
-  maybeReload(machine: MachineId, limit?: (call: UserCall, work: () => void) => void): void;
-}
-
 export class UserCalls {
   readonly digest: CallDigest;
   /** The default suits a replica without a group, such as that of `testMachine`. */
@@ -129,14 +117,10 @@ export class UserCalls {
   #failed: readonly CallPosition[] = [];
   #index = 0;
   #step = 0;
-  /** The machines that the running call has entered; `undefined` outside of a call. */
-  #entered: MachineId[] | undefined;
+  #isInCall = false;
   readonly #nextSteps: (() => void)[] = [];
 
-  readonly #code: CodeReloader;
-
-  constructor(code: CodeReloader, digest: CallDigest) {
-    this.#code = code;
+  constructor(digest: CallDigest) {
     this.digest = digest;
   }
 
@@ -182,7 +166,7 @@ export class UserCalls {
    * @throws What `body` throws; {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
    */
   runLogged<Value>(call: UserCall, body: () => Value): Value {
-    if (this.#entered) return isOwnMachine(call) ? body() : this.#runNested(this.#entered, call, body);
+    if (this.#isInCall) return body();
     this.digest.beginCall(call.method);
     try {
       return isOwnMachine(call) ? body() : this.#supervise(call, body);
@@ -194,14 +178,13 @@ export class UserCalls {
   }
 
   #supervise<Value>(call: UserCall, body: () => Value): Value {
-    this.#code.maybeReload(call.machine.id, this.#limitReload);
     const attempt = (): Value => {
       // An interrupted call may get another try.
       this.digest.discardCall();
       return body();
     };
     const position = { index: this.#index, step: this.#step };
-    const result = this.supervisor.runLogged(call, position, () => this.#run(call, attempt));
+    const result = this.supervisor.runLogged(call, position, () => this.#run(attempt));
     if (result.kind === 'returned') return result.value;
     if (result.kind === 'threw') throw result.thrown;
     if (result.kind === 'suspended') throw SUSPENDED;
@@ -215,38 +198,17 @@ export class UserCalls {
 
   /** Like {@link runLogged}, for a call that only this node runs, such as a query. It is never suspended. */
   runLocal<Value>(call: UserCall, body: () => Value): Value {
-    if (isOwnMachine(call)) return body();
-    if (this.#entered) return this.#runNested(this.#entered, call, body);
-    this.#code.maybeReload(call.machine.id, this.#limitReload);
-    return getValue(this.supervisor.runLocal(call, () => this.#run(call, body)));
+    if (this.#isInCall || isOwnMachine(call)) return body();
+    return getValue(this.supervisor.runLocal(call, () => this.#run(body)));
   }
 
-  /** The time of a reload must not count against the innocent call that happens to follow a stopped one. */
-  readonly #limitReload = (call: UserCall, work: () => void): void => {
-    const discard = (): void => this.#code.discard(call.machine.id);
-    getValue(this.supervisor.runLocal(call, () => runInterruptible(work, discard)));
-  };
-
-  /** Runs one try of a call. The try before it may have been interrupted. */
-  #run<Value>(call: UserCall, body: () => Value): Value {
-    const entered: MachineId[] = [];
-    this.#entered = entered;
+  #run<Value>(body: () => Value): Value {
+    this.#isInCall = true;
     try {
-      return runInterruptible(
-        () => this.#runNested(entered, call, body),
-        () => entered.splice(0).forEach((machine) => this.#code.discard(machine)),
-      );
+      return body();
     } finally {
-      this.#entered = undefined;
+      this.#isInCall = false;
     }
-  }
-
-  #runNested<Value>(entered: MachineId[], { machine }: UserCall, body: () => Value): Value {
-    if (!entered.includes(machine.id)) {
-      entered.push(machine.id);
-      this.#code.maybeReload(machine.id);
-    }
-    return body();
   }
 
   /**

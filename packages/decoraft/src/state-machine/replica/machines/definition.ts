@@ -19,7 +19,6 @@ import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
-import { getCurrentClass, getFirstPrototype } from '../../state/evaluations.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { findReachable } from '../../state/object-graph.js';
 
@@ -111,7 +110,7 @@ export function defineOperations<Class extends MachineClass>(
 export const listGeneratedClasses = (): readonly ClassDefinition[] => [...byOrigin.values()];
 
 export function findDefinition(type: Pick<Function, 'prototype'>): ClassDefinition | undefined {
-  return definitions.get(getFirstPrototype(type));
+  return definitions.get(type.prototype);
 }
 
 /** @throws DecoraftError `InvalidArgument` that names the missing import. */
@@ -145,7 +144,7 @@ export function constructAsRecorded(
 ): StateMachine {
   const { values } = getArguments(current);
   return construct(
-    getCurrentClass(type),
+    type,
     recorded.map((text, at) => (text === null ? values[at] : decodeState(keyToBytes(text)))),
   );
 }

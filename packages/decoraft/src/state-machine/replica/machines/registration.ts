@@ -47,7 +47,6 @@ export interface CallTable {
 export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowth'> {
   readonly id: MachineId;
   readonly name: string;
-  /** Do not keep it, or {@link inputs}, between two runs of a call: `reloadInstance` replaces both. */
   readonly instance: StateMachine;
   /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
   readonly entityOptions: Required<EntityOptions> | undefined;
@@ -198,9 +197,8 @@ function readCommandsThatAddData(
   let commands = [...tags.keys()].filter((name) => tags.get(name)?.kind === 'cmd');
   for (let owner = Reflect.getPrototypeOf(instance); owner; owner = Reflect.getPrototypeOf(owner)) {
     const { constructor } = owner;
-    const listed = Object.getOwnPropertyDescriptor(constructor, 'commandsThatAddData')?.value as
-      | string[]
-      | undefined;
+    const hasList = Object.hasOwn(constructor, 'commandsThatAddData');
+    const listed = hasList ? (constructor as typeof StateMachine).commandsThatAddData : undefined;
     const unknown = listed?.find((name) => tags.get(name)?.kind !== 'cmd');
     if (unknown !== undefined)
       throw mistake(

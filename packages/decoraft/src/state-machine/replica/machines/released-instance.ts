@@ -1,6 +1,6 @@
 /**
  * An instance of the bundled class takes the place of each machine that a program registers: of its last release,
- * or else of its draft. Only bundled code has the guards that stop a faulty call, and its own copy of each library.
+ * or else of its draft. Only bundled code has the guards that stop a faulty call, and fresh modules for each call.
  * And the program may contain an edit that the generator has never seen, which would run old entries through new
  * code.
  */
@@ -12,12 +12,10 @@ import {
   type BundledClass,
   type ClassDefinition,
   constructAsRecorded,
-  constructLike,
   getArguments,
   getDefinition,
 } from './definition.js';
 import { assertGeneratedMembers } from './registration.js';
-import { getCurrentClass } from '../../state/evaluations.js';
 import { runsWithoutRollback } from './without-rollback.js';
 
 const originals = new WeakMap<StateMachine, StateMachine>();
@@ -28,7 +26,7 @@ const originals = new WeakMap<StateMachine, StateMachine>();
  * @throws DecoraftError `InvalidArgument` if the original class differs from its generated table, or runs
  *   without rollback.
  */
-export function createReleasedInstance(original: StateMachine, bundled: BundledClass): StateMachine {
+export function createReleasedInstance(original: StateMachine, type: BundledClass): StateMachine {
   assertGeneratedMembers(original);
   // Decoraft's own machines have no bundles.
   if (runsWithoutRollback(original)) {
@@ -36,7 +34,6 @@ export function createReleasedInstance(original: StateMachine, bundled: BundledC
     throw new DecoraftError('InvalidArgument', `${problem}; remove it`);
   }
   const definition = getDefinition(original.constructor);
-  const type = getCurrentClass(bundled);
   const options = getEntityOptions(original);
   const released = options
     ? entities(type, options)
@@ -44,13 +41,6 @@ export function createReleasedInstance(original: StateMachine, bundled: BundledC
   originals.set(released, original);
   if (!options) forwardFields(original, released, definition);
   return copyFormerNames(original, released);
-}
-
-/** Returns an instance of the current evaluation, with the arguments, options and former names of a running one. */
-export function createFreshInstance(old: StateMachine): StateMachine {
-  const options = getEntityOptions(old);
-  const type = getCurrentClass(old.constructor as BundledClass);
-  return copyFormerNames(old, options ? entities(type, options) : constructLike(old));
 }
 
 /** Makes `fresh` the running instance of the original for which `old` has run. */

@@ -38,13 +38,18 @@ function findConversion(
   name: string,
 ): ConvertRow | undefined {
   const type = converter?.instance.constructor as typeof StateMachine | undefined;
-  const convert = type?.migrateRows?.[name] as ConvertRow | undefined;
-  if (!convert && !retyped.has(name)) return undefined;
+  // Each call has its own value of a static field.
+  const findConverter = () => type?.migrateRows?.[name] as ConvertRow | undefined;
+  const converts = findConverter() !== undefined;
+  if (!converts && !retyped.has(name)) return undefined;
   const where = `migrateRows from version ${before.version}`;
   const realm = type && findRealm(type);
   return (old, key) => {
     try {
-      const value = copyFrozen(convert ? callPure(realm, where, () => convert(old, key)) : old, where);
+      const value = copyFrozen(
+        converts ? callPure(realm, where, () => findConverter()!(old, key)) : old,
+        where,
+      );
       checkRows(after, name, new Map([[key, value]]), where);
       return value;
     } catch (cause) {

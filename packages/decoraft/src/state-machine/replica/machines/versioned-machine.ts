@@ -40,13 +40,6 @@ import {
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { createReleasedInstance, getOriginal, replaceInstance } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
-import {
-  discardEvaluation,
-  getCurrentClass,
-  getFirstPrototype,
-  isDiscarded,
-} from '../../state/evaluations.js';
-import { reloadInstance, type ReloadOptions } from './reload.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
@@ -63,8 +56,6 @@ export interface Project {
 export interface VersionedMachineOptions {
   /** Returns a copy that reports its bugs, and can notify events. */
   readonly connect: (machine: RegisteredMachine) => RegisteredMachine;
-  /** See `calls/run-command.ts`. */
-  readonly bindEvents: (machine: RegisteredMachine) => void;
   readonly project: Project | undefined;
 }
 
@@ -83,8 +74,6 @@ export class VersionedMachine {
   readonly #loaded: RegisteredMachine[];
   /** The steps that lead to each class, by their start. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
-  /** The first prototypes of the classes that {@link findCode} has returned. */
-  readonly #pinned = new Set<object>();
   #active: RegisteredMachine;
   #newest: RegisteredMachine;
 
@@ -115,8 +104,7 @@ export class VersionedMachine {
     // After an edit is undone, the class is loaded already, and may still hold the state.
     let newest = this.#loaded.find(
       ({ instance }) =>
-        getOriginal(instance) === original &&
-        getFirstPrototype(instance.constructor) === getFirstPrototype(type),
+        getOriginal(instance) === original && instance.constructor.prototype === type.prototype,
     );
     if (!newest) {
       const instance = createReleasedInstance(original, type);
@@ -211,30 +199,9 @@ export class VersionedMachine {
     for (const type of this.#listClasses({ id: releaseId, release })) {
       const fingerprint = getDefinition(type).table.code?.fingerprint ?? {};
       if (fingerprint[BUNDLE_PART] !== code && fingerprint[part] !== code) continue;
-      this.#pinned.add(getFirstPrototype(type));
-      return getCurrentClass(type);
+      return type;
     }
     return undefined;
-  }
-
-  /** Discards the evaluations of all releases that a call of this machine may have run. */
-  discardCode(): void {
-    for (const { instance } of this.#loaded) discardEvaluation(instance.constructor);
-    for (const prototype of this.#pinned) discardEvaluation({ prototype });
-  }
-
-  /** Whether a call would run discarded code. A call of another machine or group may have discarded it. */
-  get needsReload(): boolean {
-    for (const { instance } of this.#loaded) if (isDiscarded(instance.constructor)) return true;
-    return false;
-  }
-
-  /** Replaces the instances whose code is discarded. Throws like {@link reloadInstance}. */
-  reload({ keepsState }: Pick<ReloadOptions, 'keepsState'>): void {
-    const { bindEvents } = this.#options;
-    const discarded = this.#loaded.filter(({ instance }) => isDiscarded(instance.constructor));
-    const holder = keepsState && !this.#active.entityOptions ? this.#active : undefined;
-    for (const version of discarded) reloadInstance(version, { bindEvents, keepsState: version === holder });
   }
 
   /** Yields the classes that may have the recorded code, the best match first. */
@@ -264,7 +231,7 @@ export class VersionedMachine {
   ): RegisteredMachine {
     const known = this.#loaded.find(
       ({ instance, table }) =>
-        getFirstPrototype(instance.constructor) === getFirstPrototype(type) &&
+        instance.constructor.prototype === type.prototype &&
         JSON.stringify(table.names) === JSON.stringify(names) &&
         JSON.stringify(table.arguments ?? []) === JSON.stringify(recorded),
     );

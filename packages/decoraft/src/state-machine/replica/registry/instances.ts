@@ -107,8 +107,6 @@ export interface Instances {
   decode(version: RegisteredMachine, table?: ActivatedOperations, stored?: StateDecoder): () => void;
   /** Called when the whole replica is restored. */
   restored?(): void;
-  /** Called when the machine has left a discarded evaluation of its code. */
-  reloaded?(): void;
 
   /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
   beforeSwitch(isOtherClass: boolean): void;

@@ -158,8 +158,11 @@ export class BoundOperation implements CommandMethod, CallTarget {
       .get(operation.id)!
       .filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
     try {
-      return runInRealm(findRealm(this.machine.instance), PROCESS_SOURCES, () =>
-        parseInput(parameters, args, this.where),
+      return runInRealm(
+        findRealm(this.machine.instance),
+        PROCESS_SOURCES,
+        () => parseInput(parameters, args, this.where),
+        { isInput: true },
       );
     } catch (thrown) {
       reportBug(this.machine, this.name, thrown);

@@ -59,9 +59,7 @@ export function decodeMachines(
   return {
     install() {
       for (const { install, table, version } of decoded) {
-        const machine = machines.find(version.id)!;
-        machine.reload({ keepsState: false });
-        machine.become(version, table);
+        machines.find(version.id)!.become(version, table);
         install();
       }
       machines.activations.restore([...tables.values()]);

@@ -29,10 +29,10 @@ import {
   getMemoryClass,
   rethrowFault,
 } from '../../../base/index.js';
+import { resetScope } from '../../realm/realm.js';
 import { findBug } from '../bugs.js';
-import { noteInterruption } from '../interruptions.js';
 import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
-import { findLine, findRunningLine, isLibraryRunning } from '../source-lines.js';
+import { findLine, findRunningLine } from '../source-lines.js';
 import { interceptClones } from '../structured-clone.js';
 import { replaceViews } from './results.js';
 import {
@@ -78,6 +78,7 @@ export function runReadOnly<Result>(options: ReadOnlyOptions, read: (run: ReadOn
   let run = new ReadOnlyRun(options.observer, PROXIED_COLLECTIONS);
   let ending = run.perform(read);
   while (run.nextRun) {
+    resetScope();
     run = new ReadOnlyRun(options.observer, run.nextRun);
     ending = run.perform(read);
   }
@@ -172,7 +173,6 @@ export class ReadOnlyRun implements Viewer {
   refuse(action: string): never {
     const refusal = createRefusal(action);
     this.refusal ??= refusal;
-    if (isLibraryRunning()) noteInterruption();
     throw refusal;
   }
 
@@ -194,6 +194,7 @@ export class ReadOnlyRun implements Viewer {
     for (const [copy, { place, source }] of this.#copies) {
       if (this.#isUnchanged(copy, source)) continue;
       const tracing = new ReadOnlyRun(undefined, { ...this.#options, traced: source });
+      resetScope();
       tracing.perform(read);
       return tracing.refusal ?? tracing.#refusalOfTraced ?? createRefusal(`change ${place}`);
     }

@@ -14,7 +14,6 @@
  * Async functions do not count their depth: replicated code cannot use them.
  */
 import { ts } from 'ts-morph';
-import { emitPoolSave, findRandomPool } from './random-pools.js';
 import { findTightLoop } from './tight-loops.js';
 
 export interface Insertion {
@@ -61,8 +60,6 @@ const RESERVED_NAMES = new Set([
   '$$guard',
   '$$error',
   '$$frame',
-  '$$pools',
-  '$$values',
   '$$end',
   '$$left',
   '$$loop',
@@ -87,13 +84,11 @@ export function planGuards(
   isOwn: (node: ts.Node) => boolean,
 ): readonly Insertion[] {
   const insertions: Insertion[] = [];
-  let poolCount = 0;
   const visit = (node: ts.Node): void => {
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))
       throw new Error(`the name ${node.text} is reserved for releases`);
     if (leaves.has(node)) return ts.forEachChild(node, visit);
-    const pool = isFunction(node) && findRandomPool(node);
-    const guard = pool ? guardFunction(node, emitPoolSave(pool, poolCount++)) : findGuard(node);
+    const guard = findGuard(node);
     const isDeliberate = createsEngineError(node) && isOwn(node);
     if (isDeliberate) insertions.push(insert(node.getStart(), '$$guard.markDeliberate('));
     if (guard) insertions.push(...guard.before);
@@ -134,13 +129,12 @@ function findGuard(node: ts.Node): Guard | undefined {
   return isInParameter ? guardInitializer(node.initializer) : undefined;
 }
 
-function guardFunction(node: ts.FunctionLikeDeclaration, prologue = ''): Guard {
+function guardFunction(node: ts.FunctionLikeDeclaration): Guard {
   const body = node.body!;
-  if (!countsDepth(node)) return wrapBody(body, prologue + POLL, '');
-  if (!node.asteriskToken)
-    return wrapBody(body, `${prologue}$$enter(); try {`, '} finally { $$guard.depth--; } ');
+  if (!countsDepth(node)) return wrapBody(body, POLL, '');
+  if (!node.asteriskToken) return wrapBody(body, '$$enter(); try {', '} finally { $$guard.depth--; } ');
   const start = '$$enter(); const $$frame = { depth: 1 }; try {';
-  return wrapBody(body, prologue + start, '} finally { $$guard.depth -= $$frame.depth; } ');
+  return wrapBody(body, start, '} finally { $$guard.depth -= $$frame.depth; } ');
 }
 
 function wrapBody(body: ts.ConciseBody, start: string, end: string): Guard {

@@ -1,0 +1,175 @@
+/** Follows the imports from the classes of an application, and decides what each of them leads to. */
+import { readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { dirname, relative } from 'pathe';
+import { getPackageName, isDecoraft, LAYER, listModuleFiles, resolveImports } from '../bundler.js';
+import { type ModuleCache, readStamps } from './cache.js';
+import {
+  compileOwnModule,
+  isEsModule,
+  type OwnModule,
+  type OwnModuleOptions,
+  toModuleText,
+} from './own-module.js';
+
+const COLLECTIONS = '@decoraft/collections';
+const INSTALLED = /.*\/(?=node_modules\/)/;
+const TYPESCRIPT = /\.[cm]?tsx?$/;
+
+/** A file whose statements a node runs one by one. */
+export interface OwnFile {
+  readonly kind: 'own';
+  readonly name: string;
+  readonly path: string;
+  readonly module: OwnModule;
+  /** By the specifiers of its imports, in their order. */
+  readonly targets: Map<string, Target>;
+}
+
+/** A file of a package, which a node loads as a whole with all that it imports. */
+export interface LibraryEntry {
+  readonly kind: 'library';
+  /** Such as `dayjs/plugin/utc`. */
+  readonly name: string;
+  readonly path: string;
+  /** All files that it loads. */
+  readonly paths: readonly string[];
+  /** The exports that the application uses. `linker.ts` adds them. */
+  readonly used: Set<string>;
+  /** Whether the application imports it for its effects. */
+  isBare: boolean;
+  isKept: boolean;
+}
+
+/** A module of Node.js or Decoraft. */
+interface External {
+  readonly kind: 'external';
+  readonly name: string;
+}
+
+export type Target = OwnFile | LibraryEntry | External;
+
+export interface GraphOptions extends Omit<OwnModuleOptions, 'name'> {
+  readonly root: string;
+  readonly tsconfig: string | undefined;
+  readonly includesCollections: boolean;
+  readonly cache: ModuleCache;
+}
+
+/** Returns the path of a file in stacks. The directory of a package would depend on the package manager. */
+export const toSourceName = (path: string, root: string): string =>
+  relative(root, path).replace(INSTALLED, '');
+
+/** Returns the specifier under which a node supplies a module; `undefined` if a release must contain it. */
+export function findExternal(
+  specifier: string,
+  { includesCollections, isBuiltIn }: GraphOptions,
+): string | undefined {
+  if (isBuiltin(specifier)) return `node:${specifier.replace(/^node:/, '')}`;
+  if (isDecoraft(specifier, isBuiltIn)) return specifier.replace(LAYER, '../$1');
+  // A message to a collection runs none of its code, which depends on the internals of Decoraft.
+  return getPackageName(specifier) === COLLECTIONS && !includesCollections ? specifier : undefined;
+}
+
+export class Graph {
+  readonly #options: GraphOptions;
+  readonly #byPath = new Map<string, OwnFile | LibraryEntry>();
+  readonly #names = new Set<string>();
+  /** The files whose imports are not resolved yet, by their directories. One run of the bundler serves each. */
+  readonly #waiting = new Map<string, OwnFile[]>();
+
+  constructor(options: GraphOptions) {
+    this.#options = options;
+  }
+
+  /** Returns these files, with the targets of all imports that they reach. @throws Error With the first problem. */
+  read(paths: readonly string[]): readonly OwnFile[] {
+    const files = paths.map((path) => (this.#byPath.get(path) as OwnFile | undefined) ?? this.#addFile(path));
+    for (const [directory, importers] of this.#waiting) {
+      this.#waiting.delete(directory);
+      this.#resolve(directory, importers);
+    }
+    return files;
+  }
+
+  #resolve(directory: string, importers: readonly OwnFile[]): void {
+    const specifiers = importers
+      .flatMap(({ module }) => module.requests.map(({ specifier }) => specifier))
+      .filter((specifier) => findExternal(specifier, this.#options) === undefined);
+    const paths = resolveImports([...new Set(specifiers)], directory, this.#options.tsconfig);
+    for (const { module, name, targets } of importers)
+      for (const { isBare, isKept, specifier } of module.requests) {
+        const target = this.#findTarget(specifier, paths.get(specifier));
+        if (!target) throw new Error(`${name}: Could not resolve "${specifier}"`);
+        targets.set(specifier, target);
+        if (target.kind !== 'library') continue;
+        target.isBare ||= isBare;
+        target.isKept ||= isKept;
+      }
+  }
+
+  #findTarget(specifier: string, path: string | undefined): Target | undefined {
+    const external = findExternal(specifier, this.#options);
+    if (external !== undefined) return { kind: 'external', name: external };
+    return path === undefined ? undefined : (this.#byPath.get(path) ?? this.#add(specifier, path));
+  }
+
+  #add(specifier: string, path: string): Target {
+    const isRelative = specifier.startsWith('.');
+    const canCompile = (): boolean =>
+      TYPESCRIPT.test(path) || (/\.m?jsx?$/.test(path) && isEsModule(readText(path)));
+    const isOfUser = isRelative || (TYPESCRIPT.test(path) && !INSTALLED.test(path));
+    if (path.endsWith('.json') || (isOfUser && canCompile())) return this.#addFile(path);
+    const { packages, paths } = this.#options.cache.get(
+      `the files of ${path}`,
+      (files) => readStamps(files.paths),
+      () => listModuleFiles(path, dirname(path)),
+    );
+    const isCollections = getPackageName(specifier) === COLLECTIONS;
+    // Such a package may have a base class of a machine, which outlasts the calls.
+    if (packages.includes('decoraft') && !isCollections && canCompile()) return this.#addFile(path);
+    const name = this.#reserve(isRelative ? toSourceName(path, this.#options.root) : specifier);
+    const entry: LibraryEntry = {
+      kind: 'library',
+      name,
+      path,
+      paths,
+      used: new Set(),
+      isBare: false,
+      isKept: isCollections,
+    };
+    this.#byPath.set(path, entry);
+    return entry;
+  }
+
+  #addFile(path: string): OwnFile {
+    const { cache, compilerOptions, isBuiltIn, root } = this.#options;
+    const text = toModuleText(readText(path), path);
+    const options = { name: toSourceName(path, root), compilerOptions, isBuiltIn };
+    const name = this.#reserve(options.name);
+    const module = cache.get(
+      name,
+      () => [text, options],
+      () => compileOwnModule(text, options),
+    );
+    const file: OwnFile = { kind: 'own', name, path, module, targets: new Map() };
+    this.#byPath.set(path, file);
+    this.#waiting.set(dirname(path), [...(this.#waiting.get(dirname(path)) ?? []), file]);
+    return file;
+  }
+
+  /** Two versions of a package need different names. */
+  #reserve(wanted: string): string {
+    let name = wanted;
+    for (let count = 2; this.#names.has(name); count++) name = `${wanted} ${count}`;
+    this.#names.add(name);
+    return name;
+  }
+}
+
+/** Git may check files out with other line breaks. */
+function readText(path: string): string {
+  return readFileSync(path, 'utf8')
+    .replace(/^\uFEFF?(?:#!.*)?/, '')
+    .replaceAll('\r\n', '\n');
+}

@@ -1,0 +1,77 @@
+/** Bundles the packages of an application. Each bundle has only the exports that the application uses. */
+import { compareText } from 'decoraft/internal/base';
+import { dirname } from 'pathe';
+import { bundleLibrary } from '../bundler.js';
+import { readStamps } from './cache.js';
+import { findExternal, type GraphOptions, type LibraryEntry, toSourceName } from './graph.js';
+import { NAMESPACE, REQUIRED } from './module-shape.js';
+import { addLines, type MappedCode, toScript } from './script.js';
+
+export interface Library {
+  readonly name: string;
+  readonly script: MappedCode;
+  readonly externals: readonly string[];
+}
+
+export interface LibraryOptions extends GraphOptions {
+  /** Whether the project has ES modules, whose default import of CommonJS code is always `module.exports`. */
+  readonly isEsm: boolean;
+}
+
+/** Entries that share a file form one library, because a plugin must find the same copy as the application. */
+export function groupEntries(entries: readonly LibraryEntry[]): readonly (readonly LibraryEntry[])[] {
+  let groups: (readonly LibraryEntry[])[] = [];
+  for (const entry of entries) {
+    const own = new Set(entry.paths);
+    const related = groups.filter((group) => group.some(({ paths }) => paths.some((path) => own.has(path))));
+    groups = [...groups.filter((group) => !related.includes(group)), [...related.flat(), entry]];
+  }
+  return groups;
+}
+
+/** @param entries In the order in which the application imports them. @throws Error With the first problem. */
+export function compileLibrary(entries: readonly LibraryEntry[], options: LibraryOptions): Library {
+  const { cache, isEsm, root } = options;
+  const { name, path } = entries.toSorted((one, other) => compareText(one.name, other.name))[0]!;
+  const source = emitEntry(entries);
+  const paths = entries.flatMap((entry) => entry.paths);
+  const { required, script } = cache.get(
+    `the library ${name}`,
+    () => [source, isEsm, toSourceName(path, root), readStamps(paths)],
+    () => {
+      const bundle = bundleLibrary(source, {
+        directory: dirname(path),
+        isEsm,
+        toName: (each) => toSourceName(each, root),
+      });
+      return { required: bundle.required, script: toScript(bundle) };
+    },
+  );
+  const start = `$$module.library(${JSON.stringify(entries.map((entry) => entry.name))}, () => { const $$exports = [];`;
+  const end = `return $$exports; })${entries.some(({ isKept }) => isKept) ? '.isKept = true' : ''};`;
+  return {
+    name,
+    script: addLines([start], script, [end]),
+    // Other modules are optional ones that the bundler has not found.
+    externals: required.flatMap((specifier) => findExternal(specifier, options) ?? []),
+  };
+}
+
+/** Emits a module that adds an object to `$$exports` for each entry, with a function for each used export. */
+function emitEntry(entries: readonly LibraryEntry[]): string {
+  const lines = entries.flatMap(({ path, used }, at) => {
+    const namespace = `$$entry${at}`;
+    const emitValue = (name: string): string => {
+      if (name === REQUIRED) return `require(${JSON.stringify(path)})`;
+      return name === NAMESPACE ? namespace : `${namespace}[${JSON.stringify(name)}]`;
+    };
+    const readers = [...used]
+      .toSorted()
+      .map((name) => `${JSON.stringify(name)}() { return ${emitValue(name)}; }`);
+    return [
+      `import * as ${namespace} from ${JSON.stringify(path)};`,
+      `$$exports.push({\n${readers.join(',\n')}\n});`,
+    ];
+  });
+  return lines.join('\n');
+}

@@ -1,0 +1,109 @@
+/** Follows each import through all re-exports to its variable, so that a node has no exports to search. */
+import { listExports } from '../bundler.js';
+import type { LibraryEntry, OwnFile, Target } from './graph.js';
+import { type Import, NAMESPACE, REQUIRED } from './module-shape.js';
+import { toValueName } from './rewriter.js';
+
+/** A variable of an own file, an export of any other module, or a namespace. */
+export interface Origin extends Omit<Import, 'specifier'> {
+  readonly target: Target;
+}
+
+const quote = JSON.stringify;
+
+export class Linker {
+  /** The specifiers that the emitted lines require. */
+  readonly externals = new Set<string>();
+  readonly #libraryExports = new Map<LibraryEntry, readonly string[]>();
+
+  /** Returns the lines that must precede the code of a file. @throws Error If an import has no export. */
+  emitVariables(file: OwnFile): readonly string[] {
+    const { imports, usedImports, variables } = file.module;
+    const imported = usedImports.map((variable) => {
+      const wanted = imports.get(variable)!;
+      const origin = this.#follow(file, wanted, []);
+      if (!origin) throw new Error(`${file.name}: "${wanted.specifier}" has no export "${wanted.name}"`);
+      return `const ${toValueName(variable)} = ${this.#emit(origin, [])};`;
+    });
+    const own = Array.from(
+      variables,
+      (name) => `const ${toValueName(name)} = $$module.variable(${quote(name)});`,
+    );
+    return [...imported, ...own];
+  }
+
+  /**
+   * Returns `undefined` for a type, and for a name that the module lacks.
+   *
+   * @param route The exports that have led here, to end cycles.
+   */
+  findExport(target: Target, name: string, route: readonly string[] = []): Origin | undefined {
+    if (target.kind !== 'own' || name === NAMESPACE) return { target, name };
+    if (name === REQUIRED) return this.findExport(target, isJson(target) ? 'default' : NAMESPACE);
+    const place = `${target.name} ${name}`;
+    if (route.includes(place)) return undefined;
+    const { exports, imports, variables } = target.module;
+    const exported = exports.get(name);
+    if (exported === undefined)
+      return isJson(target) ? { target, name } : this.#findInStars(target, name, [...route, place]);
+    if (typeof exported === 'string' && variables.has(exported)) return { target, name: exported };
+    const imported = typeof exported === 'string' ? imports.get(exported) : exported;
+    return imported && this.#follow(target, imported, [...route, place]);
+  }
+
+  #follow(file: OwnFile, { members, name, specifier }: Import, route: readonly string[]): Origin | undefined {
+    const origin = this.findExport(file.targets.get(specifier)!, name, route);
+    return origin && members ? { ...origin, members } : origin;
+  }
+
+  #findInStars(file: OwnFile, name: string, route: readonly string[]): Origin | undefined {
+    if (name === 'default') return undefined;
+    const origins = listStars(file).flatMap((target) => this.findExport(target, name, route) ?? []);
+    if (origins.length <= 1) return origins[0];
+    return (
+      origins.find(({ target }) => target.kind === 'own') ??
+      origins.find((origin) => origin.name !== name || this.#listNames(origin.target).includes(name)) ??
+      // The names of CommonJS code and of external modules are not known.
+      origins.find(({ target }) => this.#listNames(target).length === 0)
+    );
+  }
+
+  #listNames(target: Target, route: readonly Target[] = []): readonly string[] {
+    if (target.kind === 'external' || route.includes(target)) return [];
+    if (target.kind === 'own') {
+      const inherited = listStars(target).flatMap((star) => this.#listNames(star, [...route, target]));
+      return [...new Set([...target.module.exports.keys(), ...inherited])];
+    }
+    if (!this.#libraryExports.has(target)) this.#libraryExports.set(target, listExports(target.path));
+    return this.#libraryExports.get(target)!;
+  }
+
+  /** Emits an expression whose property `value` is the imported value. @param outer The namespaces around it. */
+  #emit({ members, name, target }: Origin, outer: readonly Target[]): string {
+    if (target.kind === 'external') {
+      this.externals.add(target.name);
+      const isWhole = [NAMESPACE, REQUIRED, 'default'].includes(name);
+      return `{ value: require(${quote(target.name)})${isWhole ? '' : `[${quote(name)}]`} }`;
+    }
+    if (name === NAMESPACE && (members || target.kind === 'own')) {
+      const names = outer.includes(target) ? [] : (members ?? this.#listNames(target));
+      const properties = names.toSorted().flatMap((member) => {
+        const origin = this.findExport(target, member);
+        return origin ? `${quote(member)}: ${this.#emit(origin, [...outer, target])}` : [];
+      });
+      return `$$module.namespace({ ${properties.join(', ')} })`;
+    }
+    if (target.kind === 'library') {
+      target.used.add(name);
+      return `$$module.libraryExport(${quote(name)}, ${quote(target.name)})`;
+    }
+    if (target.module.variables.has(name)) return `$$module.variable(${quote(name)}, ${quote(target.name)})`;
+    const json = this.#emit(this.findExport(target, 'default')!, outer);
+    return `{ json: ${json}, get value() { return this.json.value[${quote(name)}]; } }`;
+  }
+}
+
+const isJson = ({ path }: OwnFile): boolean => path.endsWith('.json');
+
+const listStars = ({ module, targets }: OwnFile): readonly Target[] =>
+  module.stars.map((each) => targets.get(each)!);

@@ -1,0 +1,89 @@
+/** Compiles one file of the user. The result only depends on the text of that file, and on the options. */
+import { ts } from 'ts-morph';
+import { compileFile, isDecoraft } from '../bundler.js';
+import { GENERATED_MARK } from '../emit/source-text.js';
+import { type ModuleShape, NAMESPACE, readShape } from './module-shape.js';
+import { Rewriter, toValueName, toVariableName, wrapNamespaces } from './rewriter.js';
+import { type MappedCode, toScript } from './script.js';
+
+export interface OwnModule extends ModuleShape {
+  /** The variables that it declares. */
+  readonly variables: ReadonlySet<string>;
+  /** The variables of the imports that its code uses. */
+  readonly usedImports: readonly string[];
+  /** Lacks the declarations of both, which `linker.ts` adds. */
+  readonly script: MappedCode;
+}
+
+export interface OwnModuleOptions {
+  /** The path from the root of the project. */
+  readonly name: string;
+  readonly isBuiltIn: boolean;
+  readonly compilerOptions: Required<
+    Pick<ts.CompilerOptions, 'experimentalDecorators' | 'useDefineForClassFields' | 'verbatimModuleSyntax'>
+  >;
+}
+
+/** Returns the code that a release has for the text of a file. */
+export function toModuleText(text: string, path: string): string {
+  if (path.endsWith('.json')) return `export default ${text}`;
+  if (!text.startsWith(GENERATED_MARK) || !/\.operations\.\w+$/.test(path)) return text;
+  // The rest of that file refers to the releases themselves.
+  const [, name, source] = /^export const ([^\s:]+)[^=]*=\s*define\w+\(\s*([^\s,]+)/m.exec(text)!;
+  const imported = readShape(parse(text, path)).imports.get(source!)!;
+  return `export { ${imported.name} as ${name} } from ${JSON.stringify(imported.specifier)};`;
+}
+
+export function isEsModule(text: string): boolean {
+  return ts.isExternalModule(ts.createSourceFile('module.js', text, ts.ScriptTarget.Latest));
+}
+
+/** @throws Error With the first problem. */
+export function compileOwnModule(
+  text: string,
+  { compilerOptions, isBuiltIn, name }: OwnModuleOptions,
+): OwnModule {
+  // Without an export, the names of a file would count as globals.
+  const file = parse(`${text}\nexport {};`, name);
+  const shape = readShape(file);
+  const rewriter = new Rewriter(file, shape, (specifier) => isDecoraft(specifier, isBuiltIn));
+  const rewritten = rewriter.rewrite();
+  const { uses, variables } = rewriter;
+  const replacements = [...variables, ...uses.keys()].flatMap((variable) => [
+    [toValueName(variable), `${toValueName(variable)}.value`],
+    [toVariableName(variable), toValueName(variable)],
+  ]);
+  const compiled = compileFile(rewritten, {
+    name,
+    compilerOptions,
+    define: Object.fromEntries(replacements),
+  });
+  const exported = new Set(shape.exports.values());
+  const isLoaded = (imported: readonly string[] | undefined): boolean =>
+    compilerOptions.verbatimModuleSyntax ||
+    !imported ||
+    imported.some((each) => uses.has(each) || exported.has(each));
+  for (const [variable, imported] of shape.imports) {
+    const members = imported.name === NAMESPACE && !exported.has(variable) && uses.get(variable);
+    if (members) shape.imports.set(variable, { ...imported, members: [...members] });
+  }
+  return {
+    ...shape,
+    requests: shape.requests.filter((request) => isLoaded(request.variables)),
+    variables,
+    usedImports: [...shape.imports.keys()].filter(
+      (variable) => uses.has(variable) && !variables.has(variable),
+    ),
+    script: toScript({ ...compiled, text: wrapNamespaces(compiled.text) }),
+  };
+}
+
+/** Reads JavaScript as TypeScript, in which an assignment to a property never counts as a declaration. */
+function parse(text: string, path: string): ts.SourceFile {
+  return ts.createSourceFile(
+    path.endsWith('x') ? 'module.tsx' : 'module.ts',
+    text,
+    ts.ScriptTarget.Latest,
+    true,
+  );
+}

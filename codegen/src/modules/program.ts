@@ -1,0 +1,109 @@
+/**
+ * # The modules of a release
+ *
+ * Compiles all code that the machines of an application import. Decoraft's `modules/program.ts` runs the result, and
+ * explains its form. Modules refer to each other by name, so an edit only changes the module of its own file.
+ *
+ * - `graph.ts` follows the imports, and tells the files of the user from libraries.
+ * - `own-module.ts` compiles such a file, with `rewriter.ts`. `linker.ts` then connects its imports.
+ * - `libraries.ts` bundles each library.
+ * - `script.ts` adds the statements of `guards.ts` and `generators.ts` to both, and maps their lines to the sources.
+ */
+import { compareText } from 'decoraft/internal/base';
+import { readFileSync } from 'node:fs';
+import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
+import { findNearest } from '../project.js';
+import { ModuleCache } from './cache.js';
+import { Graph, type OwnFile, type Target } from './graph.js';
+import { compileLibrary, groupEntries } from './libraries.js';
+import { Linker } from './linker.js';
+import type { OwnModuleOptions } from './own-module.js';
+import { addLines, type MappedCode } from './script.js';
+
+export interface ProgramOptions {
+  /** The directory of the lock. */
+  readonly root: string;
+  readonly classes: readonly { readonly sourcePath: string; readonly exportedName: string }[];
+  readonly tsconfig: string | undefined;
+  /** Whether the machines are part of Decoraft, and import its layers by path. */
+  readonly isBuiltIn: boolean;
+  /** Whether a class extends a collection, so that the release needs their code. */
+  readonly includesCollections: boolean;
+}
+
+/** One file of the user, such as `src/note.machine.ts`, or one library, such as `zod`. */
+export interface ModuleCode extends MappedCode {
+  readonly name: string;
+}
+
+/** See `ReleasedProgram` in Decoraft. */
+export interface CompiledProgram {
+  /** In the order of their evaluation. */
+  readonly modules: readonly ModuleCode[];
+  /** The specifiers of the modules that a node must supply. */
+  readonly externals: readonly string[];
+  /** In the order of the options. */
+  readonly classes: readonly (readonly [module: string, variable: string])[];
+}
+
+/** The generated files that the classes import must be on disk. @throws Error With the first problem. */
+export function compileProgram(given: ProgramOptions): CompiledProgram {
+  const paths = given.classes.map(({ sourcePath }) => sourcePath);
+  const options = {
+    ...given,
+    cache: new ModuleCache(given.root),
+    compilerOptions: readCompilerOptions(given.tsconfig),
+    isEsm: paths.some(isEsmFile),
+  };
+  const files = new Graph(options).read(paths);
+  const targets = listInOrder(files.toSorted((one, other) => compareText(one.name, other.name)));
+  const linker = new Linker();
+  const own = targets
+    .filter((target) => target.kind === 'own')
+    .filter(({ module }) => module.script.code !== '')
+    .map((file) => ({ name: file.name, ...addLines(linker.emitVariables(file), file.module.script, []) }));
+  // Only now are the used exports known.
+  const entries = targets.filter((target) => target.kind === 'library');
+  const libraries = groupEntries(entries.filter(({ isBare, used }) => isBare || used.size > 0)).map((group) =>
+    compileLibrary(group, options),
+  );
+  return {
+    modules: [...libraries.map(({ name, script }) => ({ name, ...script })), ...own],
+    externals: [
+      ...new Set([...linker.externals, ...libraries.flatMap(({ externals }) => externals)]),
+    ].toSorted(),
+    classes: given.classes.map(({ exportedName }, at) => {
+      const { name, target } = linker.findExport(files[at]!, exportedName)!;
+      return [target.name, name];
+    }),
+  };
+}
+
+/** Returns each module after those that it imports, as JavaScript evaluates them. */
+function listInOrder(files: readonly OwnFile[]): readonly Target[] {
+  const seen = new Set<Target>();
+  const visit = (target: Target): readonly Target[] => {
+    if (seen.has(target)) return [];
+    seen.add(target);
+    return target.kind === 'own' ? [...[...target.targets.values()].flatMap(visit), target] : [target];
+  };
+  return files.flatMap(visit);
+}
+
+function readCompilerOptions(tsconfig: string | undefined): OwnModuleOptions['compilerOptions'] {
+  const {
+    experimentalDecorators = false,
+    target = ts.ScriptTarget.ES2022,
+    useDefineForClassFields = target >= ts.ScriptTarget.ES2022,
+    verbatimModuleSyntax = false,
+  } = tsconfig === undefined ? {} : getCompilerOptionsFromTsConfig(tsconfig).options;
+  return { experimentalDecorators, useDefineForClassFields, verbatimModuleSyntax };
+}
+
+function isEsmFile(path: string): boolean {
+  const manifest = findNearest(path, 'package.json');
+  return (
+    path.endsWith('.mts') ||
+    (manifest !== undefined && /"type":\s*"module"/.test(readFileSync(manifest, 'utf8')))
+  );
+}

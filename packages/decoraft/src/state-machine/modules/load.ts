@@ -1,0 +1,86 @@
+import { callGuard, DecoraftError, withoutLimits } from '../../base/index.js';
+import type { StateMachine } from '../api/machine.js';
+import { setRealm } from '../realm/realm.js';
+import { type ModuleCode, runModule } from '../state/source-lines.js';
+import { freezeContents, isMachineClass, readContents } from './contents.js';
+import { ModuleApi } from './module-api.js';
+import { Program } from './program.js';
+
+const VERSION = 1;
+
+/** The code of one release. Old release files must keep working, so this is a format. */
+export interface ReleasedProgram {
+  /** Covers the globals of the code, and the rules for its top-level values. */
+  readonly version: number;
+  /** See `Code.release`. */
+  readonly release: number;
+  /** In the order of their evaluation. */
+  readonly modules: readonly ModuleCode[];
+  readonly classes: readonly (readonly [module: string, variable: string])[];
+  /** The exports of the modules that the release does not contain, by their specifiers. */
+  readonly externals: Readonly<Record<string, unknown>>;
+  /** The path or URL of a file in the project. */
+  readonly origin: string;
+}
+
+type ReleasedClass = new (...args: never[]) => StateMachine;
+
+/**
+ * Evaluates the modules of a release, and returns its classes. The modules live for as long as any of these does.
+ *
+ * @throws What a module throws. DecoraftError `SchemaMismatch` for the release of a later Decoraft.
+ */
+export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[] {
+  const { classes, externals, modules, version } = released;
+  if (version !== VERSION)
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `a release needs version ${version} of its globals, but this Decoraft has ${VERSION}; upgrade Decoraft`,
+    );
+  const program = new Program();
+  const shared = {
+    ...program.globals.variables,
+    ...createModuleValues(released, program),
+    $$guard: callGuard,
+  };
+  const statements = modules.flatMap((module) => {
+    const $$module = new ModuleApi(program, module.name);
+    runModule(module, { ...shared, $$module }, { ...released, owner: program });
+    return $$module.statements;
+  });
+  const foreign = new Set(
+    Object.entries(externals).flatMap(([name, exports]) =>
+      name.startsWith('node:') ? [] : Object.values(exports!),
+    ),
+  );
+  const adoptClasses = (values: Iterable<unknown>): void => {
+    for (const type of new Set(values)) {
+      if (!isMachineClass(type) || foreign.has(type)) continue;
+      setRealm(type, program);
+      freezeContents(readContents(type, true));
+    }
+  };
+  // Replicas load a release at different moments, so that must not count against a call.
+  withoutLimits(() => program.evaluate(statements, adoptClasses));
+  return classes.map(([module, name]) => program.getVariable(module, name).value as ReleasedClass);
+}
+
+/** Returns the values that a module has without an import. */
+function createModuleValues({ externals, origin }: ReleasedProgram, { globals }: Program) {
+  const loaded = new Map<string, unknown>();
+  const require = (name: string): unknown => {
+    if (loaded.has(name)) return loaded.get(name);
+    const specifier = [name, `node:${name}`].find((each) => Object.hasOwn(externals, each));
+    if (specifier === undefined) throw new Error(`Cannot find module ${name}`);
+    const exports = externals[specifier] as { readonly default?: unknown };
+    loaded.set(name, globals.adaptModule(specifier, exports.default ?? exports));
+    return loaded.get(name);
+  };
+  const path = origin.replace(/^file:\/\//, '');
+  return {
+    require,
+    $$meta: Object.freeze({ url: `file://${path}` }),
+    __filename: path,
+    __dirname: path.replace(/[\\/][^\\/]*$/, ''),
+  };
+}

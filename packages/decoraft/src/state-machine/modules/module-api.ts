@@ -1,0 +1,147 @@
+/** The object `$$module` in released code. Release files are never rewritten, so its members are a format. */
+import { isObject } from '../../base/index.js';
+import { isMachineClass } from './contents.js';
+import type { Program } from './program.js';
+import { Statement, type StatementKind, type Variable } from './variables.js';
+
+/** A variable, or something that released code reads like one. */
+type Binding = Readonly<Pick<Variable, 'value'>>;
+type AnyFunction = (...args: unknown[]) => unknown;
+
+const STANDARD_SCHEMA = '~standard';
+
+export class ModuleApi {
+  /** In the order of the source. */
+  readonly statements: Statement[] = [];
+  readonly #program: Program;
+  readonly #name: string;
+
+  constructor(program: Program, name: string) {
+    this.#program = program;
+    this.#name = name;
+  }
+
+  /** Returns a top-level variable of this module, or of another. */
+  variable(name: string, module = this.#name): Variable {
+    return this.#program.getVariable(module, name);
+  }
+
+  /** Returns an export of a library. Its variable has a function for each export, because `export let` may change. */
+  libraryExport(name: string, entry: string): Binding {
+    const library = this.variable('the exports', entry);
+    return {
+      get value() {
+        return (library.value as Record<string, AnyFunction>)[name]!();
+      },
+    };
+  }
+
+  /** Returns the object of `import * as name`. */
+  namespace(members: Readonly<Record<string, Binding>>): Binding {
+    const namespace: object = Object.create(null);
+    for (const [name, member] of Object.entries(members))
+      Object.defineProperty(namespace, name, { enumerable: true, get: () => member.value });
+    return { value: Object.freeze(namespace) };
+  }
+
+  /** @param run Returns the exports of each entry, such as `dayjs` and `dayjs/plugin/utc`. */
+  library(entries: readonly string[], run: Statement['run']): Statement {
+    const variables = entries.map((entry) => this.variable('the exports', entry));
+    return this.statement('library', variables, run);
+  }
+
+  statement(kind: StatementKind, declared: readonly Variable[], run: Statement['run']): Statement {
+    const statement = new Statement(kind, declared, run);
+    this.statements.push(statement);
+    return statement;
+  }
+
+  /** Precedes each statement in a function that uses a top-level variable for an effect, like `dayjs.extend(utc)`. */
+  noteEffect(): void {
+    this.#program.firstEvaluation?.noteEffect();
+  }
+
+  // The class of a machine outlasts the calls, because its instances do. So the following methods turn each value that
+  // it holds into a variable.
+
+  /** Returns the holder of the value of a static field. */
+  staticValue(owner: Function, name: string, compute: () => unknown): Pick<Variable, 'value'> {
+    return this.#isLasting(owner) ? this.#declare(`${owner.name}.${name}`, compute) : { value: compute() };
+  }
+
+  staticField(owner: Function, name: string, compute: () => unknown): void {
+    const field = this.staticValue(owner, name, compute);
+    const access = this.#isLasting(owner)
+      ? { get: () => field.value, set: (value: unknown) => void (field.value = value) }
+      : { value: field.value, writable: true };
+    Object.defineProperty(owner, name, { ...access, configurable: true, enumerable: true });
+  }
+
+  /** Returns the options of a decorator of Decoraft, among which `input` and `access` have code. */
+  options(compute: () => object): object {
+    if (!this.#program.firstEvaluation) return compute();
+    const variable = this.#declare('the options of a decorator', compute);
+    const options = Object.entries(Object(this.#peek(variable))).map(([name, first]) => [
+      name,
+      forward(first, () => Reflect.get(variable.value as object, name)),
+    ]);
+    return Object.fromEntries(options);
+  }
+
+  /** Returns a decorator of the user. If that replaces a method, as `@memoize` does, each call applies it again. */
+  decorator(compute: () => AnyFunction): AnyFunction {
+    return (...args) => {
+      if (!this.#program.firstEvaluation) return compute()(...args);
+      const [target, context, descriptor] = args;
+      const isStandard = isObject(context);
+      const original = { ...(descriptor as PropertyDescriptor) };
+      // Only the first run may attach anything to the class.
+      const copyArguments = (): unknown[] =>
+        isStandard
+          ? [target, { ...context, metadata: {}, addInitializer() {} }]
+          : [Object.create(target as object), context, { ...original }];
+      const variable = this.#declare('a decorated method', () => {
+        const given = this.#program.firstEvaluation ? args : copyArguments();
+        const result = compute()(...given);
+        return isStandard ? { value: result } : (result ?? given[2]);
+      });
+      const decorated = Object.entries(this.#peek(variable) as object).map(([key, first]) => {
+        const isReplaced = first !== (isStandard ? target : Reflect.get(original, key));
+        return [key, isReplaced ? forward(first, () => Reflect.get(variable.value as object, key)) : first];
+      });
+      const result: PropertyDescriptor = Object.fromEntries(decorated);
+      return isStandard ? result.value : result;
+    };
+  }
+
+  #isLasting(owner: Function): boolean {
+    return this.#program.firstEvaluation !== undefined && isMachineClass(owner);
+  }
+
+  #declare(name: string, compute: () => unknown): Variable {
+    const variable = this.#program.createVariable(`${name} of ${this.#name}`);
+    this.#program.firstEvaluation!.run(new Statement('member', [variable], () => [compute()]));
+    return variable;
+  }
+
+  /** Reads a variable without making the running statement one of its users. */
+  #peek(variable: Variable): unknown {
+    return this.#program.firstEvaluation!.values.get(variable);
+  }
+}
+
+/** Returns a stand-in for a schema, a list of schemas or a function, which passes each use on to the current value. */
+function forward(first: unknown, getCurrent: () => unknown): unknown {
+  if (Array.isArray(first))
+    return first.map((item, at) => forward(item, () => (getCurrent() as unknown[])[at]));
+  if (STANDARD_SCHEMA in Object(first))
+    return {
+      get [STANDARD_SCHEMA]() {
+        return Reflect.get(getCurrent() as object, STANDARD_SCHEMA);
+      },
+    };
+  if (typeof first !== 'function') return first;
+  return function (this: unknown, ...args: unknown[]): unknown {
+    return Reflect.apply(getCurrent() as AnyFunction, this, args);
+  };
+}

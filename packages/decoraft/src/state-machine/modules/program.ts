@@ -1,0 +1,104 @@
+/**
+ * # Modules that remember nothing
+ *
+ * Each call finds the modules of its release as they were after loading. Otherwise a counter in a library would
+ * differ on a node that has restarted, and a changed constant would show one user the data of another.
+ *
+ * Loading the whole application for each call would be too slow. So the generator wraps each top-level statement in a
+ * function, and each library in one. A call then runs only the statements that make the values which it uses:
+ *
+ * 1. `load.ts` compiles the modules, which announce their statements through `module-api.ts`.
+ * 2. `first-evaluation.ts` runs all statements once, and records the variables that each uses.
+ * 3. `lifetimes.ts` finds the statements that set each variable up. It freezes the values that need no set-up again,
+ *    such as functions. A call that uses only those pays nothing.
+ * 4. Any other variable is computed at its first use, in the call's own `Scope`, with its clock and random numbers.
+ *
+ * Logs depend on all behaviour in this folder: a change needs a new value of `ReleasedProgram.version`.
+ */
+import { withoutLimits } from '../../base/index.js';
+import { createGlobals, type GlobalProperty } from '../realm/globals.js';
+import { findScopeSlot, onFault, type Realm, runInRealm } from '../realm/realm.js';
+import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
+import { assignLifetimes } from './lifetimes.js';
+import { Planner, Scope } from './scope.js';
+import { type Statement, Variable } from './variables.js';
+
+/** The modules of one release in this process. */
+export class Program implements Realm {
+  readonly globals = createGlobals({
+    read: (property) => this.#findGlobal(property, false)?.value,
+    write: (property, value) => (this.#findGlobal(property, true)!.value = value),
+  });
+  /** Set until all statements have run once. */
+  firstEvaluation: FirstEvaluation | undefined = new FirstEvaluation();
+  readonly #variables = new Map<string, Variable>();
+  /** The properties of global objects that statements have assigned, such as `globalThis.settings`. */
+  readonly #globalVariables = new Map<GlobalProperty, Variable>();
+  readonly #planners = {
+    call: new Planner('call', 'input'),
+    input: new Planner('call'),
+    lasting: new Planner('call', 'input', 'kept'),
+  };
+  /** Has the values that calls borrow. It also serves code that runs outside of any call. */
+  #lasting: Scope | undefined;
+
+  /** Returns the same object for the module that declares a variable, and for all that import it. */
+  getVariable(module: string, name: string): Variable {
+    const fullName = `${name} of ${module}`;
+    if (!this.#variables.has(fullName)) this.#variables.set(fullName, this.createVariable(fullName));
+    return this.#variables.get(fullName)!;
+  }
+
+  createVariable(name: string): Variable {
+    return new Variable(name, this.#getValues);
+  }
+
+  /** @param onEvaluated Receives the values of all variables, before any is frozen. */
+  evaluate(statements: readonly Statement[], onEvaluated: (values: Iterable<unknown>) => void): void {
+    const evaluation = this.firstEvaluation!;
+    runInRealm(this, evaluation.sources, () => {
+      for (const statement of statements) evaluation.run(statement);
+    });
+    this.firstEvaluation = undefined;
+    this.#lasting = new Scope(this.#planners.lasting, this.#borrow, evaluation.values);
+    onEvaluated(evaluation.values.values());
+    assignLifetimes(evaluation);
+  }
+
+  readonly #getValues = () => this.firstEvaluation ?? this.#getScope();
+
+  #getScope(): Scope {
+    const slot = findScopeSlot(this);
+    if (!slot) return this.#getLasting();
+    slot.scope ??= new Scope(this.#planners[slot.isInput ? 'input' : 'call'], this.#borrow);
+    return slot.scope as Scope;
+  }
+
+  #getLasting(): Scope {
+    return (this.#lasting ??= new Scope(this.#planners.lasting, this.#borrow));
+  }
+
+  readonly #borrow = (variable: Variable): unknown => {
+    const scope = this.#getLasting();
+    onFault(this.#dropLasting);
+    if (scope.has(variable)) return scope.read(variable);
+    // Only some replicas need this work, so it must not use the random numbers or the limits of the call.
+    return withoutLimits(() =>
+      runInRealm(this, createLoadingSources(), () => scope.read(variable), { scope }),
+    );
+  };
+
+  /** A fault skips the `finally` blocks with which a library would restore its settings. */
+  readonly #dropLasting = (): void => {
+    this.#lasting = undefined;
+  };
+
+  #findGlobal(property: GlobalProperty, creates: boolean): Variable | undefined {
+    const scope = findScopeSlot(this)?.scope as Scope | undefined;
+    const known = this.#globalVariables.get(property) ?? scope?.globalVariables.get(property);
+    if (known || !creates) return known;
+    const variable = this.createVariable(String(property));
+    (this.firstEvaluation ? this.#globalVariables : this.#getScope().globalVariables).set(property, variable);
+    return variable;
+  }
+}

@@ -1,0 +1,88 @@
+/** The top level of a release's modules: its variables, and the statements that give them their values. */
+
+/** The facts about a statement that only its source shows. Released code names them, so they are a format. */
+export type StatementKind =
+  /** Declares a function or class that has no state, apart from its properties. */
+  | 'function'
+  | 'enum'
+  /** Declares values, and calls nothing. */
+  | 'literal'
+  /** Declares or assigns values, and may call anything. */
+  | 'computed'
+  /** The same for a part of a class, such as a static field. */
+  | 'member'
+  /** Only runs for its effects, like `dayjs.extend(utc)`. */
+  | 'effect'
+  /** All code of a library. */
+  | 'library';
+
+export class Statement {
+  readonly kind: StatementKind;
+  readonly declared: readonly Variable[];
+  /** Returns the values of {@link declared}. */
+  readonly run: () => readonly unknown[] | undefined;
+  /** Whether the user has written `decoraft-keep-loaded` before it. */
+  isKept = false;
+  /** Its place in the order in which the statements have ended, when the release loaded. */
+  position = 0;
+  /** The variables that it has declared, read or assigned then. */
+  readonly used = new Set<Variable>();
+
+  constructor(kind: StatementKind, declared: readonly Variable[], run: Statement['run']) {
+    this.kind = kind;
+    this.declared = declared;
+    this.run = run;
+    for (const variable of declared) variable.declaration = this;
+  }
+}
+
+/** How long the value of a variable lives. */
+export type Lifetime =
+  /** Each call computes it again, at its first use. */
+  | 'call'
+  /** The same, but input schemas share one value, because no replica repeats them. */
+  | 'input'
+  /** All calls share one value, until one of them is stopped. The user has vouched for it. */
+  | 'kept'
+  /** All calls share one value, which nothing can change. */
+  | 'constant';
+
+/** Holds the values of variables. */
+export interface Values {
+  read(variable: Variable): unknown;
+  write(variable: Variable, value: unknown): void;
+}
+
+export class Variable {
+  /** Such as `DEFAULTS of src/profile.machine.ts`. */
+  readonly name: string;
+  /** Missing for `let` and `var`, which are only assigned. */
+  declaration: Statement | undefined;
+  /** The statements that must run before a call may see the value. */
+  setup: readonly Statement[] = [];
+  lifetime: Lifetime = 'call';
+  #constant: unknown;
+  readonly #getValues: () => Values;
+
+  /** @param getValues Returns the values of the running call. */
+  constructor(name: string, getValues: () => Values) {
+    this.name = name;
+    this.#getValues = getValues;
+  }
+
+  /** Released code has this property wherever its source has the name of the variable. */
+  get value(): unknown {
+    return this.lifetime === 'constant' ? this.#constant : this.#getValues().read(this);
+  }
+
+  set value(value: unknown) {
+    if (this.lifetime === 'constant')
+      throw new TypeError(`${this.name} is a constant; assign a field instead`);
+    this.#getValues().write(this, value);
+  }
+
+  makeConstant(value: unknown): void {
+    this.lifetime = 'constant';
+    this.#constant = value;
+  }
+}
