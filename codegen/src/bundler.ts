@@ -59,7 +59,7 @@ export function listModuleFiles(specifier: string, directory: string) {
       if (!next.external) paths.add(next.path);
   return {
     paths: [...paths].slice(1).map((path) => resolve(directory, path.replace(/ with \{.*/, ''))),
-    packages: imports.flatMap(({ original }) => (original ? getPackageName(original) : [])),
+    packages: imports.map(({ path, original = path }) => getPackageName(original)),
   };
 }
 

@@ -1,33 +1,36 @@
-import { callGuard } from 'decoraft/internal/base';
-import { runScript } from 'decoraft/internal/state-machine';
-import { bundleClass } from '../../codegen/dist/bundler.js';
-import { toScript } from '../../codegen/dist/releases/script.js';
+import * as decoraft from 'decoraft';
+import { loadProgram } from 'decoraft/internal/state-machine';
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { type CompiledProgram, compileProgram } from '../../codegen/dist/modules/program.js';
 import { type Files, Project } from './project.js';
 
-/** Returns a guarded function with this body. */
-export function release(body: string, files: Files = {}): (...args: unknown[]) => unknown {
-  const project = new Project({ ...files, 'main.js': `export function main(input) { ${body} }` });
+/** Compiles a file as a release does, without the checks of the generator. */
+export function compile(project: Project, file: string, exportedName: string): CompiledProgram {
+  return compileProgram({
+    root: project.root,
+    classes: [{ sourcePath: project.path(file), exportedName }],
+    tsconfig: [project.path('tsconfig.json')].find(existsSync),
+    isBuiltIn: false,
+    includesCollections: false,
+  });
+}
+
+/** Returns an export of a file in a release of these files. */
+export function releaseExport(files: Files, file: string, exportedName: string): unknown {
+  const project = new Project(files);
   try {
-    const options = {
-      exportedName: 'main',
-      isBuiltIn: false,
-      packages: new Set<string>(),
-      tsconfig: undefined,
-    };
-    const { code, lines, sources } = toScript(
-      bundleClass({ ...options, sourcePath: project.path('main.js') }),
-    );
-    const paths = sources.map((path) => path.slice(project.root.length + 1));
-    const variables = { $$guard: callGuard };
-    return runScript({
-      release: 1,
-      realm: { version: 1 },
-      variables,
-      code,
-      sources: paths,
-      lines: lines.join(' '),
-    }) as never;
+    const program = compile(project, file, exportedName);
+    const load = (name: string): unknown => (name === 'decoraft' ? decoraft : createRequire(import.meta.url)(name));
+    const externals = Object.fromEntries(program.externals.map((name) => [name, load(name)]));
+    return loadProgram({ ...program, version: 1, release: 1, externals, origin: project.path(file) })[0];
   } finally {
     project.remove();
   }
+}
+
+/** Returns a guarded function with this body. */
+export function release(body: string, files: Files = {}): (...args: unknown[]) => unknown {
+  const main = `export function main(input) { ${body} }`;
+  return releaseExport({ ...files, 'main.js': main }, 'main.js', 'main') as never;
 }

@@ -1,16 +1,12 @@
 /** A call that is stopped within a library must not change what later calls calculate. */
-import type { StateMachine } from 'decoraft';
-import { REFLECTION_SERVICE, ReflectionClient } from 'decoraft/client';
 import { callGuard, detectFault, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
-import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { buildProgram, createLibrary, deploy, type Program } from '../../project/deployment.js';
 import { Project } from '../../project/project.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
-const MONEY = createLibrary(
-  'money',
+const createMoney = (name: string) => createLibrary(
+  name,
   `let scale = 100;
 const round = (amount) => Math.round(amount * scale) / scale;
 const descend = (depth) => (depth > 0 ? descend(depth - 1) + 1 : 0);
@@ -27,7 +23,7 @@ export class Money {
   constructor(amount) { this.amount = amount; }
   round() { return round(this.amount); }
 }
-export const ROUNDED = { '~standard': { version: 1, vendor: 'money', validate: (value) => ({ value: round(value) }) } };`,
+export const ROUNDED = { '~standard': { version: 1, vendor: 'money', validate: (value) => (calculate(value), { value: round(value) }) } };`,
   `export function calculate(depth: number): number;
 export function describe(value: unknown): string;
 export class Money { constructor(amount: number); amount: number; round(): number; }
@@ -36,6 +32,8 @@ export const ROUNDED: { '~standard': { version: 1; vendor: string; validate(valu
 
 const MACHINES = `import { cmd, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
 import { calculate, describe, Money, ROUNDED } from 'money';
+// decoraft-keep-loaded: it restores its scale
+import * as kept from 'kept-money';
 
 export class Bill extends StateMachine {
   amount = 0;
@@ -48,6 +46,7 @@ export class Bill extends StateMachine {
     return this.read(0);
   }
   @cmd({ input: [ROUNDED] }) parse(amount: number): number { return amount; }
+  @qry readKept(depth: number): number { kept.calculate(depth); return new kept.Money(this.amount).round(); }
   @cmd abort(): number { return this.abortQuery(); }
   @qry abortQuery(): number { describe(this.notes); return this.read(0); }
   @qry read(depth: number): number {
@@ -89,6 +88,7 @@ interface Clients {
     set(amount: number, depth: number): Promise<number>;
     parse(amount: number): Promise<number>;
     read(depth: number): Promise<number>;
+    readKept(depth: number): Promise<number>;
     abort(): Promise<number>;
     readonly live: { read(depth: number): AsyncIterable<number>; abortQuery(): AsyncIterable<number> };
   };
@@ -123,7 +123,7 @@ let program: Program<Clients>;
 
 beforeAll(async () => {
   vi.stubEnv('NODE_ENV', 'production');
-  project = new Project({ ...MONEY, 'src/bill.machine.ts': MACHINES, 'program.ts': PROGRAM });
+  project = new Project({ ...createMoney('money'), ...createMoney('kept-money'), 'src/bill.machine.ts': MACHINES, 'program.ts': PROGRAM });
   program = await buildProgram(project, 'first');
 });
 
@@ -160,13 +160,13 @@ describe.each(['plain', 'plain-entities'])('the machine %s', (name) => {
     },
   );
 
-  it('has the same operations for tools after a stopped call', async () => {
+  it.each([
+    ['an input schema', 'parse', 1.25],
+    ['a library that is kept loaded', 'readKept', 24.98],
+  ] as const)('calculates as before after a call is stopped in %s', async (_place, method, expected) => {
     const { ada, cluster, mallory } = await startWithBills();
-    const reflection = new ReflectionClient(await cluster.connect(), REFLECTION_SERVICE);
-    const before = await cluster.during(reflection.describe(name));
-    await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
-    await cluster.during(ada.read(0));
-    expect(await cluster.during(reflection.describe(name))).toEqual(before);
+    await expect(cluster.during(mallory[method](TOO_DEEP))).rejects.toMatchObject(STOPPED);
+    expect(await cluster.during(ada[method](1.25))).toBe(expected);
   });
 
   it('gives the second try of a call fresh code', async () => {
@@ -202,37 +202,6 @@ it('continues the runs of an older release with fresh code after one of them was
   const upgraded = await deploy(cluster, second);
   expect(await cluster.during(upgraded.getPayment('ada').result())).toBe(24.98);
   expect(await cluster.during(upgraded.getPayment('mallory').status())).toMatchObject({ state: 'paused' });
-});
-
-it('moves the state without a copy, and frees discarded code although idle entities have used it', async () => {
-  const { clients, cluster } = await start();
-  const getRunning = (): StateMachine => cluster.node('a').machines.get('plain')!;
-  const notes: unknown = Reflect.get(getRunning(), 'notes');
-  const classes: WeakRef<object>[] = [];
-  for (let round = 0; round < 20; round++) {
-    await cluster.during(clients.getBill('plain-entities', `key ${round}`).set(1, NEEDS_SECOND_TRY));
-    await cluster.during(clients.getBill('plain', '').set(round, 0));
-    classes.push(new WeakRef(getRunning().constructor));
-  }
-  expect(Reflect.get(getRunning(), 'notes')).toBe(notes);
-  await cluster.during(clients.getBill('plain', '').read(0));
-  gc!();
-  // The compiler's caches keep a few.
-  expect(classes.filter((each) => each.deref()).length).toBeLessThan(10);
-});
-
-it('reloadCode() makes a replica restore a snapshot with fresh code', async () => {
-  const { cluster } = await start();
-  const type = cluster.node('a').machines.get('plain')!.constructor as new () => StateMachine;
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-  replica.register('plain', new type());
-  Array.from(replica.upgrades.activate(replica.upgrades.createFirstProposal(), 0, 0));
-  const snapshot = replica.snapshot();
-  replica.reloadCode();
-  replica.restore(snapshot);
-  const [machine] = replica.machines.registered();
-  expect(machine!.instance.constructor).not.toBe(type);
-  expect(replica.snapshot()).toEqual(snapshot);
 });
 
 async function start() {

@@ -1,4 +1,4 @@
-import { callGuard, DecoraftError, withoutLimits } from '../../base/index.js';
+import { callGuard, DecoraftError } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { setRealm } from '../realm/realm.js';
 import { type ModuleCode, runModule } from '../state/source-lines.js';
@@ -60,8 +60,7 @@ export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[]
       freezeContents(readContents(type, true));
     }
   };
-  // Replicas load a release at different moments, so that must not count against a call.
-  withoutLimits(() => program.evaluate(statements, adoptClasses));
+  program.evaluate(statements, adoptClasses);
   return classes.map(([module, name]) => program.getVariable(module, name).value as ReleasedClass);
 }
 
