@@ -67,20 +67,60 @@ function checkRow(...[, top, expression, expected]: Row): void {
 it.each<Row>([
   ['an object', 'const seen = { count: 0 };', '[++seen.count, ++seen.count]', [1, 2]],
   ['a regular expression', 'const patterns = [/a/g];', "patterns[0].test('a')", true],
-  ['a Map in a frozen object', 'const all = Object.freeze({ map: new Map() });', 'all.map.set({}, 1).size', 1],
+  [
+    'a Map in a frozen object',
+    'const all = Object.freeze({ map: new Map() });',
+    'all.map.set({}, 1).size',
+    1,
+  ],
   ['a variable', 'let count: number = 1, cache;', '[count++, (cache ??= []).push(1)]', [1, 1]],
   ['a closure', `${COUNTER} const next = createCounter();`, 'next()', 1],
   ['a property of a function', 'function f() { return ++f.count; } f.count = 0;', 'f()', 1],
   ['a static field', 'class A { static list = []; }', 'A.list.push(1)', 1],
-  ['an inherited static field', 'class A { static list = []; } class B extends A {}', '[B.list.push(1), A.list.length]', [1, 1]],
-  ['a static field of a machine', 'class A extends StateMachine { static list = []; } A.list.push(0);', 'A.list.push(1)', 2],
-  ['a private one', 'class A extends StateMachine { static #list = []; static f() { return A.#list.push(1); } }', 'A.f()', 1],
-  ['a namespace', 'namespace N { export let n = 0; } namespace N { export const f = () => ++N.n; }', 'N.f()', 1],
-  ['JSON', "import data, { list } from './data.json' with { type: 'json' };", '[data.list.push(1), list.length]', [2, 2]],
+  [
+    'an inherited static field',
+    'class A { static list = []; } class B extends A {}',
+    '[B.list.push(1), A.list.length]',
+    [1, 1],
+  ],
+  [
+    'a static field of a machine',
+    'class A extends StateMachine { static list = []; } A.list.push(0);',
+    'A.list.push(1)',
+    2,
+  ],
+  [
+    'a private one',
+    'class A extends StateMachine { static #list = []; static f() { return A.#list.push(1); } }',
+    'A.f()',
+    1,
+  ],
+  [
+    'a namespace',
+    'namespace N { export let n = 0; } namespace N { export const f = () => ++N.n; }',
+    'N.f()',
+    1,
+  ],
+  [
+    'JSON',
+    "import data, { list } from './data.json' with { type: 'json' };",
+    '[data.list.push(1), list.length]',
+    [2, 2],
+  ],
   ['a library', TOOL, '[next(), next(), count]', [1, 2, 2]],
   ['a setting', TOOL, "[tool.format(1), tool.setUnit('km').format(1)]", ['1m', '1km']],
-  ['CommonJS', "import next from './legacy.cjs'; import same = require('./legacy.cjs');", '[next(), same()]', [1, 2]],
-  ['the package of a base class', "import { Base } from 'base'; class A extends Base {}", 'new A().next()', 1],
+  [
+    'CommonJS',
+    "import next from './legacy.cjs'; import same = require('./legacy.cjs');",
+    '[next(), same()]',
+    [1, 2],
+  ],
+  [
+    'the package of a base class',
+    "import { Base } from 'base'; class A extends Base {}",
+    'new A().next()',
+    1,
+  ],
   ['globals', TOOL, 'countGlobally()', '1,undefined.'],
   ['a global from loading', "import 'shim';", 'globalThis.shimmed.count++', 1],
   ['Math.random', TOOL, '[Math.random() < 1, (seed(), Math.random())]', [true, 2]],
@@ -90,30 +130,100 @@ it.each<Row>([
   ['a statement', `${TOOL} tool.setUnit('km');`, 'tool.format(1)', '1km'],
   ['an alias', `${TOOL} const same = tool; same.setUnit('km');`, 'tool.format(1)', '1km'],
   ['a chain', `${TOOL} const same = tool.setUnit('km');`, 'tool.format(1)', '1km'],
-  ['a function', `${TOOL} const app = start(); function start() { tool.setUnit('km'); return {}; }`, 'tool.format(1)', '1km'],
+  [
+    'a function',
+    `${TOOL} const app = start(); function start() { tool.setUnit('km'); return {}; }`,
+    'tool.format(1)',
+    '1km',
+  ],
   ['a plugin', `${TOOL} import 'feet';`, 'tool.format(1)', '1ft'],
-  ['its order', `${TOOL} const early = new Schema(); tool.setUnit('km');`, '[tool.format(1), early.unit]', ['1km', 'm']],
-  ['declarations', "import { define, plans } from './plans.js'; const a = define('a'), b = define('b');", '[b, plans]', [{ number: 2 }, ['a', 'b']]],
-  ['hidden state', `${COUNTER} const next = createCounter(); const a = [next()]; const b = [next()];`, '[b, next(), a]', [[2], 3, [1]]],
+  [
+    'its order',
+    `${TOOL} const early = new Schema(); tool.setUnit('km');`,
+    '[tool.format(1), early.unit]',
+    ['1km', 'm'],
+  ],
+  [
+    'declarations',
+    "import { define, plans } from './plans.js'; const a = define('a'), b = define('b');",
+    '[b, plans]',
+    [{ number: 2 }, ['a', 'b']],
+  ],
+  [
+    'hidden state',
+    `${COUNTER} const next = createCounter(); const a = [next()]; const b = [next()];`,
+    '[b, next(), a]',
+    [[2], 3, [1]],
+  ],
   ['a part', 'const all = { list: [] }; const { list } = all; list.push(1);', 'all', { list: [1] }],
-  ['a loop', `const list = [], map = new Map(); for (var n of ${LARGE}) map.set(n, list.push(n));`, '[map.size, list.length, n]', [3_000, 3_000, 2_999]],
-  ['a static block', 'const all = []; class A extends StateMachine { static { all.push(this.name); } }', 'all', ['A']],
+  [
+    'a loop',
+    `const list = [], map = new Map(); for (var n of ${LARGE}) map.set(n, list.push(n));`,
+    '[map.size, list.length, n]',
+    [3_000, 3_000, 2_999],
+  ],
+  [
+    'a static block',
+    'const all = []; class A extends StateMachine { static { all.push(this.name); } }',
+    'all',
+    ['A'],
+  ],
 ])('a call finds the set-up that is done by %s', checkRow);
 
 it.each<Row>([
-  ['re-exports', "import { inner, next, plans, unnamed } from './barrel.js';", '[inner.plans === plans, next(), unnamed()]', [true, 1, 'anonymous']],
-  ['a whole namespace', "import * as all from './plans.js';", 'Object.keys(all)', ['default', 'define', 'plans']],
+  [
+    're-exports',
+    "import { inner, next, plans, unnamed } from './barrel.js';",
+    '[inner.plans === plans, next(), unnamed()]',
+    [true, 1, 'anonymous'],
+  ],
+  [
+    'a whole namespace',
+    "import * as all from './plans.js';",
+    'Object.keys(all)',
+    ['default', 'define', 'plans'],
+  ],
   ['the namespace of a library', "import * as all from 'tool';", "[all.next(), 'seed' in all]", [1, true]],
   ['a cycle', "import { early } from './cycle.js'; export function hoisted() { return 1; }", 'early', [1]],
-  ['shadows', 'const a = [1]; const f = (a) => ({ a }); const g = () => ({ a });', '[f(2), g()]', [{ a: 2 }, { a: [1] }]],
-  ['missing semicolons', 'const list = []\nconst add = (n) => list.push(n)\nadd(1)\nadd(2) // two', 'list', [1, 2]],
+  [
+    'shadows',
+    'const a = [1]; const f = (a) => ({ a }); const g = () => ({ a });',
+    '[f(2), g()]',
+    [{ a: 2 }, { a: [1] }],
+  ],
+  [
+    'missing semicolons',
+    'const list = []\nconst add = (n) => list.push(n)\nadd(1)\nadd(2) // two',
+    'list',
+    [1, 2],
+  ],
   ['patterns', 'let { a, b: [c = 2], ...rest } = { a: 1, b: [], d: 3 };', '[a, c, rest]', [1, 2, { d: 3 }]],
-  ['enums', 'const enum A { X = 1, Y = X + 1 } enum B { X = A.Y } enum B { Y = 3 }', '[A.Y, B.X, B[3]]', [2, 2, 'Y']],
-  ['types with the names of values', 'export const A = [1]; export type A = typeof A; namespace A { export type B = 1; }', 'A as A', [1]],
+  [
+    'enums',
+    'const enum A { X = 1, Y = X + 1 } enum B { X = A.Y } enum B { Y = 3 }',
+    '[A.Y, B.X, B[3]]',
+    [2, 2, 'Y'],
+  ],
+  [
+    'types with the names of values',
+    'export const A = [1]; export type A = typeof A; namespace A { export type B = 1; }',
+    'A as A',
+    [1],
+  ],
   ['overloads', 'export function f(): 1; export function f() { return this; }', 'f()', undefined],
-  ['bound methods', 'class A { constructor() { this.f = this.f.bind(this); } f() { return 1; } }', 'new A().f()', 1],
+  [
+    'bound methods',
+    'class A { constructor() { this.f = this.f.bind(this); } f() { return 1; } }',
+    'new A().f()',
+    1,
+  ],
   ['a part of a table', `const first = {}; const all = [first, ...${LARGE}];`, 'all.includes(first)', true],
-  ['Node.js', "import { basename } from 'path'; import path from 'node:path';", "[basename('a/b'), path.extname('a.b')]", ['b', '.b']],
+  [
+    'Node.js',
+    "import { basename } from 'path'; import path from 'node:path';",
+    "[basename('a/b'), path.extname('a.b')]",
+    ['b', '.b'],
+  ],
 ])('a release keeps the meaning of %s', checkRow);
 
 it.each([
@@ -132,6 +242,10 @@ it.each([
   ['the class of a machine', 'class value extends StateMachine {}'],
 ])('no call can change %s, which all of them share', (_title, top) => {
   expect(release(top, '(value.extra = 1)')).toThrow('not extensible');
+});
+
+it('no call can change a large Set', () => {
+  expect(release(`const numbers = new Set(${LARGE});`, 'numbers.add(-1)')).toThrow('is a constant');
 });
 
 it('refuses a constant that should be secret', () => {
@@ -181,7 +295,9 @@ it('an edit only changes the module of its file', () => {
   const listChanged = (file: string, before: string, after: string): readonly string[] => {
     const old = new Set(compile(project, 'src/main.ts', 'main').modules.map(({ code }) => code));
     project.replace(file, before, after);
-    return compile(project, 'src/main.ts', 'main').modules.flatMap(({ code, name }) => (old.has(code) ? [] : name));
+    return compile(project, 'src/main.ts', 'main').modules.flatMap(({ code, name }) =>
+      old.has(code) ? [] : name,
+    );
   };
   expect(listChanged('src/plans.ts', 'anonymous', 'other')).toEqual(['src/plans.ts']);
   expect(listChanged('src/node_modules/tool/index.js', '++count', '(count += 2)')).toEqual(['tool']);

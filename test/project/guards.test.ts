@@ -29,7 +29,7 @@ it.each([
   'try { throw undefined } catch { return 1 }',
   'try { new Array(-1) } catch (error) { throw error } finally { return 2 }',
   'function* g() { try { yield (yield) + 1 } catch (e) { yield e } finally { yield 9 } } function* h() { return yield* g() } const i = h(); return [i.next(), i.next(1), i.throw(5), i.return(6), i.next()]',
-  'function* g() { yield* [1, 2] } const [first] = g(); return [first, g.constructor.name, g().next()]',
+  'function* g() { yield* [1, 2] } const [first] = g(); return [first, function* () {}.constructor.name, g().next()]',
   'const sum = (n) => { let s = 0; for (let i = -1; i <= n; i++) s += i; return s }; return [-2, 63, 64, 200.5, "70", 70n, NaN].map(sum)',
   'let s = 0; if (s < 1) for (var i = 0; i < 500; i++) { if (i % 2) continue; if (i > 99) break; s += i } else s = 1; return [s, i]',
   'const a = [1]; for (let i = 0; i < a.length; i++) if (i < 99) a[i + 1] = i; return a',

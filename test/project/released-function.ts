@@ -21,7 +21,8 @@ export function releaseExport(files: Files, file: string, exportedName: string):
   const project = new Project(files);
   try {
     const program = compile(project, file, exportedName);
-    const load = (name: string): unknown => (name === 'decoraft' ? decoraft : createRequire(import.meta.url)(name));
+    const load = (name: string): unknown =>
+      name === 'decoraft' ? decoraft : createRequire(import.meta.url)(name);
     const externals = Object.fromEntries(program.externals.map((name) => [name, load(name)]));
     return loadProgram({ ...program, version: 1, release: 1, externals, origin: project.path(file) })[0];
   } finally {

@@ -29,9 +29,8 @@ export function toScript(output: Output): MappedCode {
   const file = ts.createSourceFile('module.js', output.text.trimEnd() + '\n', ts.ScriptTarget.Latest, true);
   const guarded = file.statements.filter((node) => !isBundlerHelper(node, output));
   const uses = readFunctionUses(guarded);
-  const guards = planGuards(guarded, new Set(findLeafFunctions(uses, [uses])), (node) =>
-    isOwnCode(node, output),
-  );
+  const unguarded = new Set([...findLeafFunctions(uses, [uses]), ...guarded.flatMap(listWrappers)]);
+  const guards = planGuards(guarded, unguarded, (node) => isOwnCode(node, output));
   const tracking = planTracking(file.statements);
   const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(
     (one, other) => one.position - other.position,
@@ -56,6 +55,13 @@ export function addLines(
     sources,
     lines: [...before.map(() => NO_SOURCE), lines, ...after.map(() => NO_SOURCE)].join(' '),
   };
+}
+
+/** Returns the function in which `rewriter.ts` has wrapped a statement. No code of the user can call it. */
+function listWrappers(node: ts.Statement): readonly ts.Node[] {
+  const call = ts.isExpressionStatement(node) && node.expression;
+  const isWrapped = call && ts.isCallExpression(call) && call.expression.getText() === '$$module.statement';
+  return isWrapped ? call.arguments.slice(-1) : [];
 }
 
 /** Functions such as `__name` always end, so they need guards only if they can catch a fault. */

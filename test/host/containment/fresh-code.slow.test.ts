@@ -5,9 +5,10 @@ import { buildProgram, createLibrary, deploy, type Program } from '../../project
 import { Project } from '../../project/project.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
-const createMoney = (name: string) => createLibrary(
-  name,
-  `let scale = 100;
+const createMoney = (name: string) =>
+  createLibrary(
+    name,
+    `let scale = 100;
 const round = (amount) => Math.round(amount * scale) / scale;
 const descend = (depth) => (depth > 0 ? descend(depth - 1) + 1 : 0);
 function inWholeUnits(work) {
@@ -24,20 +25,24 @@ export class Money {
   round() { return round(this.amount); }
 }
 export const ROUNDED = { '~standard': { version: 1, vendor: 'money', validate: (value) => (calculate(value), { value: round(value) }) } };`,
-  `export function calculate(depth: number): number;
+    `export function calculate(depth: number): number;
 export function describe(value: unknown): string;
 export class Money { constructor(amount: number); amount: number; round(): number; }
 export const ROUNDED: { '~standard': { version: 1; vendor: string; validate(value: unknown): { value: number } } };`,
-);
+  );
 
 const MACHINES = `import { cmd, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
 import { calculate, describe, Money, ROUNDED } from 'money';
 // decoraft-keep-loaded: it restores its scale
 import * as kept from 'kept-money';
 
+const ROWS = Array.from({ length: 1_000 }, () => ({ count: 0 }));
+
 export class Bill extends StateMachine {
   amount = 0;
   private notes = new Map<string, string>();
+  private rows = [ROWS[0]!];
+  @cmd count(): number[] { const counts = this.rows.map((row) => ++row.count); this.rows.push(ROWS[1]!); return counts; }
   @sub onSet = event<() => number>();
   @cmd set(amount: number, depth: number): number {
     calculate(depth);
@@ -89,6 +94,7 @@ interface Clients {
     parse(amount: number): Promise<number>;
     read(depth: number): Promise<number>;
     readKept(depth: number): Promise<number>;
+    count(): Promise<number[]>;
     abort(): Promise<number>;
     readonly live: { read(depth: number): AsyncIterable<number>; abortQuery(): AsyncIterable<number> };
   };
@@ -123,7 +129,12 @@ let program: Program<Clients>;
 
 beforeAll(async () => {
   vi.stubEnv('NODE_ENV', 'production');
-  project = new Project({ ...createMoney('money'), ...createMoney('kept-money'), 'src/bill.machine.ts': MACHINES, 'program.ts': PROGRAM });
+  project = new Project({
+    ...createMoney('money'),
+    ...createMoney('kept-money'),
+    'src/bill.machine.ts': MACHINES,
+    'program.ts': PROGRAM,
+  });
   program = await buildProgram(project, 'first');
 });
 
@@ -167,6 +178,12 @@ describe.each(['plain', 'plain-entities'])('the machine %s', (name) => {
     const { ada, cluster, mallory } = await startWithBills();
     await expect(cluster.during(mallory[method](TOO_DEEP))).rejects.toMatchObject(STOPPED);
     expect(await cluster.during(ada[method](1.25))).toBe(expected);
+  });
+
+  it('can change its copies of a constant that all calls share', async () => {
+    const { ada, cluster } = await startWithBills();
+    await cluster.during(ada.count());
+    expect(await cluster.during(ada.count())).toEqual([2, 1]);
   });
 
   it('gives the second try of a call fresh code', async () => {

@@ -1,6 +1,7 @@
 /** Looks into a top-level value, without running any of its code. */
 import { getBytes, isObject } from '../../base/index.js';
 import { StateMachine } from '../api/machine.js';
+import { freezeConstant } from '../state/object-graph.js';
 
 export interface Contents {
   /** All keys and values that it reaches through data. A change of the data changes this list. */
@@ -9,21 +10,32 @@ export interface Contents {
   readonly objects: readonly object[];
   /** Whether it has a function or an instance of a class, which may have state that {@link parts} lacks. */
   readonly hasCode: boolean;
-  /** Whether it has only plain objects and arrays, which can be frozen. */
-  readonly isPlain: boolean;
+  /** Whether {@link freezeContents} protects all of it. */
+  readonly isFreezable: boolean;
 }
 
-const PLAIN_PROTOTYPES = new Set<unknown>([null, Object.prototype, Array.prototype]);
-const DATA_PROTOTYPES = new Set<unknown>([Map, Set, Date, RegExp].map(({ prototype }) => prototype));
+const FREEZABLE_PROTOTYPES = new Set<unknown>([
+  null,
+  Object.prototype,
+  Array.prototype,
+  Map.prototype,
+  Set.prototype,
+]);
+const OTHER_DATA_PROTOTYPES = new Set<unknown>([Date.prototype, RegExp.prototype]);
+const CHANGING_METHODS = ['add', 'set', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
 
 export const isPrimitive = (value: unknown): boolean => Object(value) !== value;
 
-const isPlain = (value: object): boolean => PLAIN_PROTOTYPES.has(Reflect.getPrototypeOf(value));
+const isFreezable = (value: object): boolean => FREEZABLE_PROTOTYPES.has(Reflect.getPrototypeOf(value));
 
 /** Whether a value is an object whose whole state {@link readContents} can see. */
 export function isContainer(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false;
-  return isPlain(value) || ArrayBuffer.isView(value) || DATA_PROTOTYPES.has(Reflect.getPrototypeOf(value));
+  return (
+    isFreezable(value) ||
+    ArrayBuffer.isView(value) ||
+    OTHER_DATA_PROTOTYPES.has(Reflect.getPrototypeOf(value))
+  );
 }
 
 export function isMachineClass(value: unknown): value is Function {
@@ -44,12 +56,12 @@ export function readContents(value: unknown, opensFunction: boolean): Contents {
       if (isContainer(part)) objects.add(part);
     }
   const hasCode = parts.some((part) => !isPrimitive(part) && !isContainer(part));
-  return { parts, objects: [...objects], hasCode, isPlain: !hasCode && [...objects].every(isPlain) };
+  return { parts, objects: [...objects], hasCode, isFreezable: !hasCode && [...objects].every(isFreezable) };
 }
 
 function listParts(object: object): Iterable<unknown> {
   if (Array.isArray(object)) return object;
-  if (object instanceof Map || object instanceof Set) return [...object.entries()].flat();
+  if (isCollection(object)) return [...object.entries()].flat();
   if (object instanceof Date) return [object.getTime()];
   if (ArrayBuffer.isView(object)) return getBytes(object);
   return Reflect.ownKeys(object).flatMap((key) => {
@@ -60,7 +72,24 @@ function listParts(object: object): Iterable<unknown> {
 
 /** Freezes the objects of a value, and the functions in them. */
 export function freezeContents({ objects, parts }: Contents): void {
-  const functions = parts.filter((part) => typeof part === 'function');
-  for (const object of [...objects, ...functions])
-    if (!ArrayBuffer.isView(object) && !(object instanceof RegExp)) Object.freeze(object);
+  for (const object of objects.filter(isCollection))
+    for (const name of CHANGING_METHODS)
+      if (name in object) Reflect.defineProperty(object, name, { value: refuseChange });
+  for (const object of [...objects, ...parts.filter((part) => typeof part === 'function')])
+    if (!ArrayBuffer.isView(object) && !(object instanceof RegExp)) freezeConstant(object);
+}
+
+/** `Object.freeze` alone does not protect a Map or Set. */
+export function isFrozen(object: object): boolean {
+  return Object.isFrozen(object) && (!isCollection(object) || object.clear === refuseChange);
+}
+
+function refuseChange(): never {
+  throw new TypeError(
+    'a large Map or Set at the top level of a module is a constant; change a copy, or a field',
+  );
+}
+
+function isCollection(object: object): object is Map<unknown, unknown> | Set<unknown> {
+  return object instanceof Map || object instanceof Set;
 }

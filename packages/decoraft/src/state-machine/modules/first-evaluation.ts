@@ -3,7 +3,7 @@
  * The record only depends on the code, so it is the same on all replicas.
  */
 import { createFixedSources, type Sources } from '../realm/sources.js';
-import { type Contents, isMachineClass, readContents } from './contents.js';
+import { type Contents, isMachineClass, isPrimitive, readContents } from './contents.js';
 import type { Statement, Values, Variable } from './variables.js';
 
 /** The record of one statement. */
@@ -102,12 +102,10 @@ export class FirstEvaluation implements Values {
   #reach(variable: Variable, running: Running): void {
     const { before, trace } = running;
     if (trace.reached.has(variable)) return;
-    const contents = this.readContents(variable);
     trace.reached.add(variable);
-    before.set(variable, contents.parts);
-    const isClosed =
-      isMachineClass(this.values.get(variable)) || (contents.isPlain && contents.objects.length === 0);
-    if (isClosed) return;
+    before.set(variable, this.readContents(variable).parts);
+    const value = this.values.get(variable);
+    if (isPrimitive(value) || isMachineClass(value)) return;
     for (const { reached, statement } of this.listOrigins(variable))
       if (statement.kind !== 'library') for (const source of reached) this.#reach(source, running);
   }

@@ -4,11 +4,18 @@
  * A needless statement in a set-up only costs time. A missing one gives a value that differs from plain JavaScript,
  * but in the same way on all replicas. Only a shared value that changes could make them differ, so those are frozen.
  */
-import { type Contents, freezeContents, isContainer, isMachineClass, isPrimitive } from './contents.js';
+import {
+  type Contents,
+  freezeContents,
+  isContainer,
+  isFrozen,
+  isMachineClass,
+  isPrimitive,
+} from './contents.js';
 import type { FirstEvaluation, Trace } from './first-evaluation.js';
 import type { Lifetime, Statement, Variable } from './variables.js';
 
-/** Plain data with more keys and values is frozen and shared. Building this much takes about 10 µs. */
+/** Data with more keys and values is frozen and shared. Building this much takes about 10 µs. */
 const MAX_REBUILT_PARTS = 2_000;
 
 /** A variable at the end of the first evaluation. */
@@ -102,14 +109,14 @@ function findSetup(
 
 const hasCalls = ({ statement }: Trace): boolean => !['function', 'enum', 'literal'].includes(statement.kind);
 
-/** Whether a value is plain data that would take long to build for each call. */
+/** Whether a value is data that would take long to build for each call. */
 function isTable({ contents, libraries, variable }: Loaded): boolean {
   const isLarge = contents.parts.length > MAX_REBUILT_PARTS || variable.declaration?.kind === 'enum';
-  return isLarge && contents.isPlain && libraries.length === 0;
+  return isLarge && contents.isFreezable && libraries.length === 0;
 }
 
-function isFrozenData({ contents: { isPlain, objects }, libraries }: Loaded): boolean {
-  return isPlain && libraries.length === 0 && objects.length > 0 && objects.every(Object.isFrozen);
+function isFrozenData({ contents: { isFreezable, objects }, libraries }: Loaded): boolean {
+  return isFreezable && libraries.length === 0 && objects.length > 0 && objects.every(isFrozen);
 }
 
 /** Whether a variable is a function or class without added properties, and with such a base class. */

@@ -21,6 +21,7 @@ import {
   TAG,
   writeText,
 } from './format.js';
+import { isLockedByUser } from './object-graph.js';
 import type { Collection } from './object-graph.js';
 
 /** The place of a typed array or buffer in a state. */
@@ -443,7 +444,7 @@ function* iterateFrom(items: readonly unknown[], from: number): Generator {
 }
 
 function getIntegrityLevel(value: object): number {
-  if (Object.isExtensible(value)) return INTEGRITY.extensible;
+  if (!isLockedByUser(value)) return INTEGRITY.extensible;
   if (Object.isFrozen(value)) return INTEGRITY.frozen;
   return Object.isSealed(value) ? INTEGRITY.sealed : INTEGRITY.closed;
 }

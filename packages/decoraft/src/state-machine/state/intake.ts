@@ -16,7 +16,7 @@ import {
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
 import { getShallowBytes } from './memory.js';
-import { createEmpty, getKind, isReference, type Properties } from './object-graph.js';
+import { createEmpty, getKind, isLockedByUser, isReference, type Properties } from './object-graph.js';
 
 /** No result could hold such an array, which one assignment creates. */
 export const SPARSE_ARRAY = `an array with holes and a length of ${MAX_VALUE_ITEMS} or more`;
@@ -113,7 +113,7 @@ export class Intake {
           Object.defineProperty(copy, key, { value, writable: true, enumerable: true, configurable: true });
       }
     }
-    if (Object.isExtensible(original)) return;
+    if (!isLockedByUser(original)) return;
     if (Object.isFrozen(original)) Object.freeze(copy);
     else if (Object.isSealed(original)) Object.seal(copy);
     else Object.preventExtensions(copy);

@@ -17,6 +17,19 @@ export function isReference(value: unknown): value is object {
   return typeof value === 'object' ? value !== null : typeof value === 'function';
 }
 
+/** The objects that only Decoraft has frozen, because all calls share them. */
+const constants = new WeakSet<object>();
+
+export function freezeConstant(value: object): void {
+  if (Object.isExtensible(value)) constants.add(value);
+  Object.freeze(value);
+}
+
+/** Whether the user has frozen or sealed an object, so that its copy in the state is locked too. */
+export function isLockedByUser(value: object): boolean {
+  return !Object.isExtensible(value) && !constants.has(value);
+}
+
 export function getKind(value: object): Kind {
   const prototype = Reflect.getPrototypeOf(value);
   if (prototype === Object.prototype || prototype === Array.prototype || prototype === null) return 'plain';
