@@ -1,16 +1,27 @@
 /**
- * Runs `decoraft generate` with the given flags for the whole repository. Published classes are locked in
- * `decoraft.lock.json`; those of tests, benchmarks and examples in `test/decoraft.lock.json`.
+ * Runs `decoraft generate` with the given flags for the whole repository. Each package of machines has a lock
+ * and releases of its own. The classes of tests, benchmarks and examples are locked in `test/decoraft.lock.json`.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 const root = new URL('..', import.meta.url);
 const cli = fileURLToPath(new URL('packages/cli/dist/main.js', root));
+/** Two builds of an application with real releases. */
+const LEDGER = 'state-machine/upgrades/rolling-upgrade';
 const sourcesByDirectory = {
-  // Not the root: the generator would delete codegen's expected files, whose sources it cannot find.
-  packages: ['*/src'],
-  test: ['.', '../bench/application', '../bench/rpc', '../bench/state', '../examples/!(shop)/src'],
+  'packages/decoraft': ['src'],
+  'packages/collections': ['src'],
+  test: [
+    '.',
+    `!${LEDGER}`,
+    '../bench/application',
+    '../bench/rpc',
+    '../bench/state',
+    '../examples/!(shop)/src',
+  ],
+  [`test/${LEDGER}/v1`]: ['.'],
+  [`test/${LEDGER}/v2`]: ['.'],
   // A separate project, because its dev server writes a lock there.
   'examples/shop': ['src'],
 };

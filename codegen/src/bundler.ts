@@ -2,8 +2,7 @@
 import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, buildSync, Metafile, transformSync } from 'esbuild';
 import { createRequire, SourceMap, type SourceMapPayload } from 'node:module';
-import { basename, dirname, resolve } from 'pathe';
-import { digest } from './digest.js';
+import { dirname, resolve } from 'pathe';
 
 /** On demand: most runs of the generator bundle nothing. */
 const loadEsbuild = () =>
@@ -22,8 +21,6 @@ export const RELEASE = /\.release(?:\.[cm]?[jt]s)?$/;
 const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(
   (extension) => `*.release${extension}`,
 );
-
-const COLLECTIONS = '@decoraft/collections';
 
 /** Replaces `import.meta`, which is a syntax error in the script of a release. */
 export const IMPORT_META = '$$meta';
@@ -95,71 +92,11 @@ export function readImports(
   }
 }
 
-export interface BundleOptions {
-  readonly sourcePath: string;
-  readonly exportedName: string;
-  readonly tsconfig: string | undefined;
-  /** See `CodeModel.packages`. */
-  readonly packages: ReadonlySet<string>;
-  readonly isBuiltIn: boolean;
-}
-
 export interface SourceLine {
   /** Absolute. */
   readonly path: string;
   /** Counts from 1. */
   readonly line: number;
-}
-
-/** An ES module whose only export is a class. */
-export interface Bundle {
-  readonly text: string;
-  /** Covers the text and its source map. */
-  readonly hash: string;
-  /** The modules that CommonJS code in it requires. */
-  readonly required: readonly string[];
-  /** Takes a position in the text that counts from 0. Returns `undefined` for code that the bundler has added. */
-  readonly findSource: (line: number, column: number) => SourceLine | undefined;
-}
-
-/** Bundles a class with all that it imports, except Decoraft and Node.js. @throws Error With the first problem. */
-export function bundleClass({
-  exportedName,
-  isBuiltIn,
-  packages,
-  sourcePath,
-  tsconfig,
-}: BundleOptions): Bundle {
-  const entry = `export { ${exportedName} as default } from ${JSON.stringify(sourcePath)};`;
-  const external = [
-    ...(isBuiltIn ? ['../*/index.js'] : []),
-    // A message to a collection runs none of its code, which depends on the internals of Decoraft.
-    ...(packages.has(COLLECTIONS) ? [] : [COLLECTIONS]),
-  ];
-  const run = (start = '') =>
-    build(start + entry, dirname(sourcePath), {
-      external,
-      ...(tsconfig && { tsconfig }),
-      define: { 'import.meta': IMPORT_META },
-      sourcemap: 'inline',
-      sourcesContent: false,
-    });
-  const first = run();
-  // In a cycle through the generated export of the class, that file must load first, as it does in a node.
-  const start = Object.entries(first.metafile.inputs)
-    .filter(
-      ([file, { imports }]) =>
-        /\.operations\.[cm]?ts$/.test(file) && imports.some(({ path }) => path === basename(sourcePath)),
-    )
-    .map(([file]) => `import ${JSON.stringify(`./${file}`)};`)
-    .join('');
-  const { metafile, text } = start ? run(start) : first;
-  const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
-  return {
-    ...splitSourceMap(text, (path) => resolve(dirname(sourcePath), path)),
-    hash: digest(text),
-    required: [...new Set(required.map(({ path }) => path))],
-  };
 }
 
 /** JavaScript with its source map. */
@@ -261,10 +198,6 @@ function splitSourceMap(output: string, toName: (path: string) => string): Outpu
       return { path: entry.originalSource, line: entry.originalLine + 1 };
     },
   };
-}
-
-export function toCommonJs(typeScript: string): string {
-  return loadEsbuild().transformSync(typeScript, { loader: 'ts', format: 'cjs', target: 'es2022' }).code;
 }
 
 const listImports = ({ outputs }: Metafile) => Object.values(outputs).flatMap(({ imports }) => imports);

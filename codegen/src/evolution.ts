@@ -1,23 +1,35 @@
 /** Compares the classes of a run with their past: the lock and the releases. */
-import { getErrorMessage } from 'decoraft/internal/base';
-import { existsSync } from 'node:fs';
-import { dirname } from 'pathe';
+import { dirname, relative } from 'pathe';
 import { planAppFiles } from './app-files.js';
 import { checkNameChanges } from './check/name-checks.js';
-import { getImportSpecifier, stateFileName } from './emit/imports.js';
+import { APPLICATION_FILE, getImportSpecifier, stateFileName } from './emit/imports.js';
+import { emitApplication } from './emit/release.js';
 import { emitStateTypes } from './emit/state.js';
 import { lockText } from './lock/lock-text.js';
-import { type CurrentClass, isLockedMachine } from './lock/lock.js';
+import { type CurrentClass, isLockedMachine, type LockedApplication, type LockedClass } from './lock/lock.js';
 import { matchWithLock, toCurrentClass } from './lock/update.js';
 import type { NamedClass } from './model.js';
 import type { Finding } from './problem.js';
-import { type GeneratedFile, type GenerateOptions, readImportExtensions } from './project.js';
+import {
+  type GeneratedFile,
+  type GenerateOptions,
+  getOutputDirectory,
+  readImportExtensions,
+} from './project.js';
+import { checkBuild, listSenders } from './releases/checks.js';
+import { listDistinct } from './releases/folder.js';
 import { toLinkParts } from './releases/links.js';
-import { checkBuild } from './releases/checks.js';
+import { openReleaseFolder } from './releases/location.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
-import { type Build, planBuild } from './releases/plan.js';
+import type { CurrentMachine } from './releases/migrations.js';
+import {
+  type Application,
+  type Build,
+  planApplication,
+  planFixture,
+  type PlanOptions,
+} from './releases/plan.js';
 import { checkCalledServices } from './releases/services.js';
-import { checkSharedModules, planReleaseFiles, updateImports } from './releases/shared-modules.js';
 
 export interface EvolutionOptions extends GenerateOptions {
   /** Absolute paths of the files that were searched for classes. */
@@ -30,7 +42,9 @@ export interface Evolution {
   /** The services and the {@link builds}. */
   readonly classes: readonly CurrentClass[];
   readonly builds: readonly Build[];
-  /** The lock, the types of the states, `server.ts` and `client.ts`, and the drafts that have become releases. */
+  /** See `GenerateResult`. */
+  readonly application?: Application;
+  /** The lock, the files of the whole application, the types of the states, and a draft that has become a release. */
   readonly files: readonly GeneratedFile[];
   /** Absolute paths of generated files to delete. */
   readonly orphans: readonly string[];
@@ -39,95 +53,91 @@ export interface Evolution {
 
 export function planEvolution(models: readonly NamedClass[], options: EvolutionOptions): Evolution {
   const { cwd, getTsconfig, lockPath, repairsMigration = false, resetsLock = false, sources } = options;
-  const { omitsBundlePart = false } = options;
   const root = lockPath === undefined ? cwd : dirname(lockPath);
-  const matched = matchWithLock(
-    lockPath,
-    models.map((model) => toCurrentClass(model, root)),
-    sources,
-  );
-  const findings = [...matched.findings];
-  const readServices = matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service');
-  const services = [...readServices, ...matched.unread.filter(({ kind }) => kind === 'service')];
-  const getImportExtension = readImportExtensions(options);
-  const builds = matched.pairs.flatMap(({ before, now: { model, ...now } }) => {
+  const current = models.map((model) => toCurrentClass(model, root));
+  const { findings, hasConflicts, lock, pairs, unread } = matchWithLock(lockPath, current, sources);
+  const readServices = pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service');
+  const services = [...readServices, ...unread.filter(({ kind }) => kind === 'service')];
+  const machines = pairs.flatMap(({ before, now: { model, ...now } }) => {
     if (model.kind === 'service') return [];
-    try {
-      const previous = isLockedMachine(before) ? before : undefined;
-      const importExtension = getImportExtension(dirname(model.sourcePath));
-      const tsconfig = getTsconfig(model);
-      return [
-        planBuild(
-          { ...now, model, links: toLinkParts(model.code.links, models) },
-          {
-            root,
-            previous,
-            omitsBundlePart,
-            repairsMigration,
-            resetsLock,
-            services,
-            tsconfig,
-            importExtension,
-          },
-        ),
-      ];
-    } catch (thrown) {
-      findings.push(createEditedFinding(model, getErrorMessage(thrown)));
-      return [];
-    }
+    const previous = isLockedMachine(before) ? before : undefined;
+    return {
+      ...now,
+      model,
+      previous,
+      links: toLinkParts(model.code.links, models),
+      tsconfig: getTsconfig(model),
+    };
   });
-  const senders = [
-    ...matched.unread,
-    ...builds.flatMap(({ draft, releases }) => [draft, ...releases.filter(({ isPruned }) => !isPruned)]),
-  ].filter(isLockedMachine);
-  for (const { model, releases } of builds)
-    findings.push(...checkSharedModules(releases).map((message) => createEditedFinding(model, message)));
-  const files = findings.some(({ code }) => code === 'release-edited')
-    ? []
-    : builds.flatMap(planReleaseUpdates);
-  for (const build of builds.filter(
-    ({ draft, model, releases }) => draft || releases.length > 0 || model.evolution.migrate,
-  )) {
-    const path = `${options.getDirectory(build.model)}/${stateFileName(build.model)}`;
-    const types = { path, text: emitStateTypes(build, path) };
-    const specifier = getImportSpecifier(
-      { path: build.model.sourcePath, importExtension: getImportExtension(dirname(path)) },
-      path,
-    );
-    const losses = checkBuild(build, senders, specifier);
-    findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
-    findings.push(...checkNameChanges(build.model, build.draft, build.releases));
-    findings.push(...checkCalledServices(build, services));
-    if (build.releases.length > 0) files.push(types);
-  }
+  // A lock with conflicts describes no code that has ever run.
+  const planOptions = { lock, repairsMigration, resetsLock: resetsLock || hasConflicts, root, services };
+  const planned = planMachines(machines, planOptions, options);
+  const { application, builds } = planned;
   const classes = [...builds, ...readServices];
-  if (lockPath !== undefined)
-    files.push({ path: lockPath, text: lockText({ classes: [...matched.unread, ...classes] }) });
-  const app = planAppFiles([...matched.unread, ...classes], root, options);
+  if (planned.findings.length > 0) return { ...planned, classes, orphans: [] };
+  const checked = checkBuilds(builds, services, options);
+  const app = planAppFiles([...unread, ...classes], root, options);
+  const files = [...planned.files, ...checked.files, ...app.files];
+  if (lockPath !== undefined) {
+    const locked = (application && toLockedApplication(application)) ?? lock.application;
+    files.push({ path: lockPath, text: lockText({ application: locked, classes: [...unread, ...classes] }) });
+  }
   return {
+    ...planned,
     classes,
-    builds,
-    files: [...files, ...app.files],
+    files,
     orphans: app.orphans,
-    findings: [...findings, ...app.findings],
+    findings: [...findings, ...checked.findings, ...app.findings],
   };
 }
 
-/** A release without a file is a draft that a migration needs. */
-function planReleaseUpdates({ importExtension, releases }: Build): readonly GeneratedFile[] {
-  return releases.flatMap((release) =>
-    existsSync(release.path)
-      ? updateImports(release, importExtension)
-      : planReleaseFiles(release, importExtension),
+/** Has findings only if the folder of releases cannot be used. */
+function planMachines(
+  machines: readonly CurrentMachine[],
+  planOptions: PlanOptions,
+  options: EvolutionOptions,
+): Omit<Evolution, 'classes' | 'orphans'> {
+  if (options.omitsBundlePart || machines.length === 0)
+    return { builds: machines.map((machine) => planFixture(machine, planOptions)), files: [], findings: [] };
+  const { lock, root } = planOptions;
+  const { findings, folder } = openReleaseFolder(
+    machines.map(({ model }) => model.sourcePath),
+    { root, recorded: lock.application?.releases, tsconfig: machines[0]!.tsconfig },
   );
+  const directory = getOutputDirectory(dirname(folder.path), options);
+  const path = `${directory}/${APPLICATION_FILE}${folder.extension}`;
+  const { application, files } = planApplication(machines, { folder, path }, planOptions);
+  const planned = { application, builds: application.builds, findings };
+  if (findings.length > 0) return { ...planned, files: [] };
+  const text = emitApplication(application, {
+    path,
+    importExtension: readImportExtensions(options)(directory),
+  });
+  return { ...planned, files: [...files, { path, text }] };
 }
 
-function createEditedFinding({ name, position }: NamedClass, message: string): Finding {
-  return {
-    code: 'release-edited',
-    position,
-    subject: name,
-    message,
-    remedy: 'Restore the file from git, and exclude the releases from tools that change code.',
-  };
+function checkBuilds(builds: readonly Build[], services: readonly LockedClass[], options: EvolutionOptions) {
+  const getImportExtension = readImportExtensions(options);
+  const earlier = builds.flatMap(({ draft, releases }) => [draft, ...listDistinct(releases)]);
+  const senders = listSenders(earlier.filter(isLockedMachine));
+  const files: GeneratedFile[] = [];
+  const findings: Finding[] = [];
+  for (const build of builds) {
+    const { draft, model, releases } = build;
+    if (!draft && releases.length === 0 && !model.evolution.migrate) continue;
+    const path = `${options.getDirectory(model)}/${stateFileName(model)}`;
+    const types = { path, text: emitStateTypes(build, path) };
+    const source = { path: model.sourcePath, importExtension: getImportExtension(dirname(path)) };
+    const losses = checkBuild(build, senders, getImportSpecifier(source, path));
+    findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
+    findings.push(...checkNameChanges(model, draft, releases));
+    findings.push(...checkCalledServices(build, services));
+    if (releases.length > 0) files.push(types);
+  }
+  return { files, findings };
+}
+
+/** The first release fixes the name and the folder. */
+function toLockedApplication({ folder, name, root }: Application): LockedApplication | undefined {
+  return folder.nextNumber > 1 ? { name, releases: relative(root, folder.path) } : undefined;
 }

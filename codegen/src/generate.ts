@@ -4,6 +4,7 @@ import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';
 import { type Evolution, planEvolution } from './evolution.js';
+import { addLockedSources } from './lock/update.js';
 import type { ClassModel, NamedClass } from './model.js';
 import { type Finding, sortProblems } from './problem.js';
 import {
@@ -24,6 +25,7 @@ import {
 import { ClassReader } from './read/class-reader.js';
 import { readSource } from './read/fingerprint/modules.js';
 import { readSyntaxErrors } from './read/positions.js';
+import { listEarlierServiceCalls } from './releases/services.js';
 import { emitClass, forOtherPackage, planFiles, readGeneratedFiles } from './write-files.js';
 
 /** Generates repeatedly; parses only files that changed since the last run. */
@@ -66,7 +68,7 @@ function openProjects(
   options: GenerateOptions,
   before: ReadonlyMap<string, OpenProject>,
 ): ReadonlyMap<string, OpenProject> {
-  const configured = groupByConfiguration(findSources(options), options);
+  const configured = groupByConfiguration(addLockedSources(findSources(options), options), options);
   return new Map(
     configured.map((group) => {
       const { key, tsconfig } = group;
@@ -84,13 +86,14 @@ function openProjects(
 function generateFrom(opened: readonly OpenProject[], options: GenerateOptions): GenerateResult {
   const all = readAll(opened, options);
   const { classes, getDirectory, inputs, reads, sources } = all;
-  const { builds, problems, warnings, ...evolution } = readEvolution(all, opened, options);
+  const { application, builds, problems, warnings, ...evolution } = readEvolution(all, opened, options);
   const found = {
     problems,
     warnings,
     classes: classes.map(({ kind, name = '', sourcePath }) => ({ kind, name, sourcePath })),
     inputs,
     builds,
+    application,
   };
   if (problems.length > 0) return { ...found, files: [], orphans: [] };
   const { hasLinks = true } = options;
@@ -100,13 +103,14 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
       const directory = getDirectory(model);
       const importExtension = getImportExtension(directory);
       const build = builds.find((each) => each.model === model);
-      const releases = build?.releases.map(({ path }) => path);
-      const key = JSON.stringify([importExtension, build?.code, releases]);
+      const calls = build && listEarlierServiceCalls(build);
+      const key = JSON.stringify([importExtension, build?.code, calls, application?.path]);
       return read.cache.getFiles(model, key, () => {
         const hasSameAliases = sharesAliases(model.sourcePath, directory);
         return emitClass(hasSameAliases ? model : forOtherPackage(model), build, directory, {
           hasLinks,
           importExtension,
+          applicationPath: application?.path,
         });
       });
     }),

@@ -23,7 +23,7 @@ export { createGenerator, generate, generateOpenApi, type Generator } from './ge
 export { compareWith, type Comparison } from './lock/compare.js';
 export { LockSyntaxError, readLock } from './lock/lock-text.js';
 export { LOCK_FILE_NAME } from 'decoraft/internal/protocol';
-export { findLockPath, isLockedMachine, type LockedMachine, matchClasses } from './lock/lock.js';
+export { findLockPath, getApplicationId } from './lock/lock.js';
 export { type Change, type Rule, RULES, type Verdict, VERDICTS } from './lock/rules.js';
 export { type Position, type Problem, PROBLEM_CODES, type ProblemCode } from './problem.js';
 export {
@@ -34,18 +34,16 @@ export {
   type GenerateResult,
   type OpenApiResult,
 } from './project.js';
+export { readDraft } from './releases/drafts.js';
+export { type KeptCode, parsePartPath, parseReleasePath } from './releases/folder.js';
 export {
-  addRelease,
   freeze,
-  keepDrafts,
-  prune,
+  keepDraft,
   listUnreleased,
-  planRelease,
-  removeUnusedModules,
+  prune,
+  removeUnusedParts,
   writeRelease,
 } from './releases/keep.js';
-export { type Build, hasDraft, isReleased } from './releases/plan.js';
-export { type KeptCode, parseReleasePath, readDraft, type ReleaseFile } from './releases/release-file.js';
-export { readRetired, type ReleaseName, retire } from './releases/retired.js';
-export { listSharedModules } from './releases/shared-modules.js';
+export type { Application, Build } from './releases/plan.js';
+export { retire } from './releases/retired.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

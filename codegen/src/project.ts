@@ -10,10 +10,10 @@ import {
   ts,
 } from 'ts-morph';
 import { RELEASE } from './bundler.js';
-import { type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
+import { APPLICATION_FILE, type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
 import type { Problem } from './problem.js';
-import type { Build } from './releases/plan.js';
+import type { Application, Build } from './releases/plan.js';
 
 /**
  * Required for every project: without `strictNullChecks` types lose `undefined`, and only declarations are
@@ -41,8 +41,11 @@ const resolutionHost: ResolutionHostFactory = (host, getOptions) => ({
     const resolveAs = (name: string, mode?: ts.ResolutionMode) =>
       ts.resolveModuleName(name, importer, options, host, undefined, undefined, mode).resolvedModule;
     const format = ts.getImpliedNodeFormatForFile(importer, undefined, host, options);
-    return names.map(
-      (name) => (format === ts.ModuleKind.ESNext && resolveAs(name, format)) || resolveAs(name),
+    // Releases are large, and the file that imports them changes with every edit. No class depends on their types.
+    return names.map((name) =>
+      name.includes(`/${APPLICATION_FILE}`)
+        ? undefined
+        : (format === ts.ModuleKind.ESNext && resolveAs(name, format)) || resolveAs(name),
     );
   },
 });
@@ -132,8 +135,8 @@ export interface GenerateOptions {
   /** Whether `migrate()` replaces the released method with its types, for data that still needs it. Default: false. */
   readonly repairsMigration?: boolean;
   /**
-   * Whether to leave the bundle out of the fingerprints, so that a machine has no drafts. Until such a machine is
-   * released, it runs from its source, which only suits the fixtures of Decoraft's own tests. Default: false.
+   * Whether the machines form no application, so that they have neither drafts nor releases. They run from their
+   * sources, which only suits the fixtures of Decoraft's own tests. Default: false.
    */
   readonly omitsBundlePart?: boolean;
 }
@@ -167,6 +170,8 @@ export interface GenerateResult {
   readonly inputs: readonly string[];
   /** Each machine with its releases; empty if the classes themselves have problems. */
   readonly builds: readonly Build[];
+  /** All machines as one unit; `undefined` without {@link builds}, and for fixtures. */
+  readonly application: Application | undefined;
 }
 
 export interface OpenApiResult {
@@ -249,6 +254,12 @@ function chooseImportExtension(options: ts.CompilerOptions, file: string): Impor
     findNearest(file, 'package.json') !== undefined &&
     ts.getImpliedNodeFormatForFile(file, undefined, ts.sys, DEFAULT_OPTIONS) === ts.ModuleKind.CommonJS;
   return !isCommonJs && (isForNode || isEmitted) ? 'js' : 'none';
+}
+
+/** Returns the files that a `tsconfig.json` includes, without declarations and generated files. */
+export function listCompiledFiles(tsconfig: string): readonly string[] {
+  const { files } = new Configurations(dirname(tsconfig)).read(tsconfig);
+  return [...files].filter((path) => !/\.d\.[cm]?ts$|\/generated\//.test(path));
 }
 
 interface Configuration {
@@ -400,7 +411,11 @@ export function findGeneratedPaths(
   { cwd, outDirectory }: GenerateOptions,
   directories: ReadonlySet<string>,
 ): readonly string[] {
-  const names = ['*.{client,operations,state,table}.{ts,mts,cts}', ...INDEX_FILE_NAMES];
+  const names = [
+    '*.{client,operations,state,table}.{ts,mts,cts}',
+    `${APPLICATION_FILE}.{ts,mts,cts}`,
+    ...INDEX_FILE_NAMES,
+  ];
   const elsewhere = [...directories].filter((directory) => !`${directory}/`.startsWith(`${cwd}/`));
   const globs = [cwd, ...elsewhere]
     .map(escapeGlob)

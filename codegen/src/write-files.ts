@@ -33,7 +33,9 @@ export function planFiles(
   getImportExtension: (directory: string) => ImportExtension,
 ): Pick<GenerateResult, 'files' | 'orphans'> {
   const run: Run = { planned: new Set(files.map(({ path }) => path)), directories, sources: disk.sources };
-  const orphans = disk.existing.filter((file) => isOrphan(file, run));
+  const orphans = disk.existing.filter((file) =>
+    file.kind === 'release' ? isUnusedApplication(file, disk, run) : isOrphan(file, run),
+  );
   const kept = disk.existing.filter((file) => !orphans.includes(file));
   const indexes = planIndexes(run, kept, orphans, getImportExtension);
   return {
@@ -42,12 +44,18 @@ export function planFiles(
   };
 }
 
+interface ClassOptions extends ClientOptions {
+  readonly importExtension: ImportExtension;
+  /** See `Application.path`. */
+  readonly applicationPath: string | undefined;
+}
+
 /** Emits the three files of a class: its client, its table, and its registration. */
 export function emitClass(
   model: NamedClass,
   build: Build | undefined,
   directory: string,
-  { importExtension, ...options }: ClientOptions & { readonly importExtension: ImportExtension },
+  { applicationPath, importExtension, ...options }: ClassOptions,
 ): readonly GeneratedFile[] {
   const client = { path: `${directory}/${clientFileName(model)}`, importExtension };
   const table = `${directory}/${tableFileName(model)}`;
@@ -59,7 +67,7 @@ export function emitClass(
     { path: table, text: emitTable(model, table, build?.version) },
     {
       path: operations.path,
-      text: emitOperations(model, operations, build),
+      text: emitOperations(model, operations, build, applicationPath),
     },
   ];
 }
@@ -129,7 +137,7 @@ export interface ExistingFile {
   /** Absolute path. */
   readonly path: string;
   readonly directory: string;
-  readonly kind: 'client' | 'state' | 'table' | 'operations' | 'index';
+  readonly kind: 'client' | 'release' | 'state' | 'table' | 'operations' | 'index';
   /** Absolute path of the source that it was generated from; not meaningful for an index. */
   readonly sourcePath: string;
 }
@@ -155,8 +163,10 @@ function readText(path: string): string {
 
 function getKind(path: string): ExistingFile['kind'] {
   if (INDEX_FILE_NAMES.includes(basename(path))) return 'index';
-  const [, kind] = /\.(client|state|table)\.[cm]?ts$/.exec(path) ?? [];
-  return kind === 'client' || kind === 'state' || kind === 'table' ? kind : 'operations';
+  const [, kind] = /\.(client|release|state|table)\.[cm]?ts$/.exec(path) ?? [];
+  return kind === 'client' || kind === 'release' || kind === 'state' || kind === 'table'
+    ? kind
+    : 'operations';
 }
 
 /** The inputs and outputs of a run, used to find orphans. */
@@ -177,6 +187,16 @@ function isOrphan(file: ExistingFile, { planned, directories, sources }: Run): b
   if (file.kind === 'index' || planned.has(file.path)) return false;
   if (directories.has(file.directory) && sources.has(file.sourcePath)) return true;
   return !existsSync(file.sourcePath);
+}
+
+/** The file of an application moves with its releases. Another run may have written one for its own output. */
+function isUnusedApplication({ directory, path }: ExistingFile, { existing }: Disk, run: Run): boolean {
+  const mayImportIt = (file: ExistingFile): boolean =>
+    file.kind === 'operations' &&
+    file.path.startsWith(`${dirname(directory)}/`) &&
+    !run.planned.has(file.path) &&
+    !isOrphan(file, run);
+  return !run.planned.has(path) && !existing.some(mayImportIt);
 }
 
 /** The state of the disk before the run. */

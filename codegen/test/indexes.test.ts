@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { planRelease, writeFiles } from '../src/index.js';
-import { run, Workspace } from './workspace.js';
+import { release, run, Workspace } from './workspace.js';
 
 const createSource = (name: string, members: string): string => `
 import { cmd, index, StateMachine } from 'decoraft';
@@ -35,7 +34,7 @@ test('an index is rebuilt only by a release that may change its entries', { tags
   for (const name in EDITS) workspace.write(`${name}.machine.ts`, createSource(name, ''));
   const before = run(workspace, options);
   writeFiles(before);
-  writeFiles({ files: before.builds.map((build) => planRelease(build)!), orphans: [] });
+  release(before);
   for (const [name, edit] of Object.entries(EDITS)) {
     const source =
       typeof edit === 'string' ? createSource(name, edit) : createSource(name, '').replace(...edit);

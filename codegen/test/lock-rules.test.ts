@@ -1,18 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import {
-  type Change,
-  compareWith,
-  generate,
-  planRelease,
-  readLock,
-  RULES,
-  writeFiles,
-} from '../src/index.js';
+import { type Change, compareWith, generate, readLock, RULES, writeFiles } from '../src/index.js';
 import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
-import { Workspace } from './workspace.js';
+import { release, Workspace } from './workspace.js';
 
 const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, signal, StateMachine, sub, Workflow, workflow } from 'decoraft';\n`;
 
@@ -36,8 +28,7 @@ function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
   expect(result.problems).toEqual([]);
   writeFiles(result);
   const getRow = ({ name }: { name: string }): Row => rows.at(Number(name.split('_')[1]))!;
-  const released = result.builds.filter((build) => getRow(build).isReleased);
-  writeFiles({ files: released.map((build) => planRelease(build)!), orphans: [] });
+  if (rows.every(({ isReleased }) => isReleased)) release(result);
   const { classes } = readLock(workspace.read('decoraft.lock.json'));
   const lock = lockText({
     classes: classes.map((each) => ({ ...each, version: getRow(each).version ?? 1 })),
@@ -51,9 +42,15 @@ function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
   });
 }
 
-/** Compares all rows in one run, because creating a compiler takes half a second. */
+/** Compares many rows in one run, because creating a compiler takes half a second. A release covers a whole run. */
+function getAllChanges(): readonly (readonly Change[])[] {
+  const runs = [ROWS.filter(({ isReleased }) => isReleased), ROWS.filter(({ isReleased }) => !isReleased)];
+  const changes = runs.flatMap(getChanges);
+  return ROWS.map((row) => changes[runs.flat().indexOf(row)]!);
+}
+
 let cachedChanges: readonly (readonly Change[])[] | undefined;
-const found = (): readonly (readonly Change[])[] => (cachedChanges ??= getChanges(ROWS));
+const found = (): readonly (readonly Change[])[] => (cachedChanges ??= getAllChanges());
 
 describe('a change of a class', () => {
   test.each(ROWS.map((row, at) => [row.claim, row, at] as const))('%s', (_claim, row, at) => {

@@ -1,7 +1,7 @@
 import { parseSchema, parseSignature, type Schema } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { findLockPath, keepDrafts, LockSyntaxError, writeFiles } from '../src/index.js';
+import { findLockPath, keepDraft, LockSyntaxError, writeFiles } from '../src/index.js';
 import { lockText, readLock, signatureText, typeText } from '../src/lock/lock-text.js';
 import type { Lock, LockedOperation } from '../src/lock/lock.js';
 import { run as generate, Workspace } from './workspace.js';
@@ -137,13 +137,12 @@ describe('the text of a lock', () => {
         fields: [{ name: 'b', schema: { kind: 'reference', name: 'B' } }],
         types: { B: { kind: 'string' }, prototype: { kind: 'null' } },
         code: {
+          key: 'Shop',
           id: 'b2',
-          release: 3,
           fingerprint: { hooks: 'c3' },
           migrations: [{ from: 'a1', renamed: { a: 'b' }, dropped: ['c'], by: 'self' }],
           queries: 'd4',
           defers: ['Store.put'],
-          releases: 'src/releases/store',
         },
       },
       {
@@ -193,7 +192,7 @@ function generateLockLines(workspace: Workspace): readonly string[] {
   if (result.problems.length > 0) {
     return result.problems.map(({ code, message, subject }) => `${code} ${subject} ${message}`);
   }
-  keepDrafts(result.builds);
+  keepDraft(result.application);
   const lines = workspace.read('decoraft.lock.json').split('\n');
   return lines.map((line) => line.trim().replace(/,$/, '')).filter((line) => /^\{ |"version"|"a"/.test(line));
 }

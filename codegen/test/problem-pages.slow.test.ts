@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { planRelease, PROBLEM_CODES, writeFiles } from '../src/index.js';
-import { run, Workspace } from './workspace.js';
+import { PROBLEM_CODES, writeFiles } from '../src/index.js';
+import { release, run, Workspace } from './workspace.js';
 
 const directory = fileURLToPath(new URL('../../docs/reference/problems/', import.meta.url));
 const pages = readdirSync(directory).map((name) => readFileSync(`${directory}${name}`, 'utf8'));
@@ -90,10 +90,7 @@ function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string,
     }
     return run(workspace, { lockPath: workspace.path('decoraft.lock.json') });
   };
-  writeFiles({
-    files: generate(({ released }) => released).builds.map((build) => planRelease(build)!),
-    orphans: [],
-  });
+  release(generate(({ released }) => released));
   writeFiles(generate(({ generated }) => generated));
   const found = new Map<string, string[]>();
   const collect = ({ problems, warnings }: ReturnType<typeof run>): void => {

@@ -11,7 +11,14 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { createGenerator, type GenerateOptions, type GenerateResult, type Generator } from '../src/index.js';
+import {
+  createGenerator,
+  freeze,
+  writeRelease,
+  type GenerateOptions,
+  type GenerateResult,
+  type Generator,
+} from '../src/index.js';
 import { withFastTsconfig } from '../../test/support/fast-tsconfig.js';
 
 /** A temporary directory, deleted at the end of the test. */
@@ -80,6 +87,10 @@ export function run(workspace: Workspace, options: Options = {}): GenerateResult
 }
 
 const opened = new WeakMap<Workspace, Map<string, Generator>>();
+
+export function release({ application }: GenerateResult): void {
+  writeRelease(application!.folder, freeze(application!));
+}
 
 export const outputs = (workspace: Workspace, result: GenerateResult): readonly string[] =>
   result.files.map(({ path }) => workspace.short(path));

@@ -22,9 +22,9 @@ it(
     const sources = PAGES.get(MIGRATIONS)!.match(/(?<=<!-- release \d -->\n\n```ts\n)[^]+?(?=```)/g)!;
     const project = new Project({ [machine]: sources[0] });
     onTestFinished(() => project.remove());
-    expect(await project.decoraft('release')).toContain('Show: release 1 ');
+    expect(await project.decoraft('release')).toContain('Release 1: ');
     project.write({ [machine]: sources[1]! });
-    expect(await project.decoraft('release')).toContain('Show: release 2 ');
+    expect(await project.decoraft('release')).toContain('Release 2: ');
     const address = await startNodeProcess(project, 'shows: entities(classes.Show)');
     await project.decoraft(`call shows.open hamlet 4900 --addresses ${address}`);
     await project.decoraft(`call shows.open preview 0 --addresses ${address}`);
@@ -43,7 +43,7 @@ it(
     });
 
     project.write({ [machine]: sources[2]! });
-    expect(await project.decoraft('release')).toContain('Show: release 3 ');
+    expect(await project.decoraft('release')).toContain('Release 3: ');
     expect(readFileSync(project.path('src/generated/show.state.ts'), 'utf8').match(/^export .*/gm)).toEqual([
       'export type ShowState1 = { price: number; notes: string[] };',
       'export type ShowState2 = { priceCents: number };',

@@ -1,6 +1,6 @@
 /** A user who never runs `decoraft release`. Each run of the program pays once, and ends with `kill -9`. */
 import { spawnSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { cpSync, renameSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 import { Project } from './project.js';
@@ -58,16 +58,17 @@ it(
 
 it('on a server, refuses the edit with a command that repairs the build', { tags: 'long' }, async () => {
   expect(run(await project.bundle('node.ts', 'first'))).toContain('left 990');
-  // The node of the next build cannot load the earlier draft, but the developer still has its text.
-  for (const name of readdirSync(project.path('.decoraft/drafts')))
-    if (name.endsWith('.cjs')) project.remove(`.decoraft/drafts/${name}`);
+  // The node of the next build cannot load the earlier draft, but the developer still has it.
+  renameSync(project.path('.decoraft'), project.path('laptop'));
   project.replace(FILE, '-= 10', '-= 50');
   await project.decoraft('generate');
   const refusal = /SchemaMismatch: .*\(changed: command pay\).*`npx decoraft (.+?)`/;
   const output = run(await project.bundle('node.ts', 'second'));
   expect(output).toMatch(refusal);
 
+  cpSync(project.path('laptop'), project.path('.decoraft'), { recursive: true });
   await project.decoraft(refusal.exec(output)![1]!);
+  project.remove('.decoraft');
   const repaired = await project.bundle('node.ts', 'third');
   expect(run('node_modules/@decoraft/cli/dist/main.js', 'replay', 'data', '--app', repaired)).toContain(
     'account.pay() → 990',
@@ -75,7 +76,7 @@ it('on a server, refuses the edit with a command that repairs the build', { tags
   expect(run(repaired)).toContain('left 940');
 
   project.replace(FILE, '-= 50', '-= 10');
-  expect(await project.decoraft('release')).toContain('release 3 changes command pay');
+  expect(await project.decoraft('release')).toMatch(/Release 3: .*\n +Account changes command pay/);
   expect(run(await project.bundle('node.ts', 'undone'))).toContain('left 930');
 });
 

@@ -62,5 +62,5 @@ it('refuses unreleased code, and never runs an edit that the generator has not s
 
   project.replace(FILE, '-= 50', '-= 10');
   await project.decoraft('generate');
-  await expect(deploy('query', 'c')).rejects.toThrow('Account has changed since its last release');
+  await expect(deploy('query', 'c')).rejects.toThrow('has changed since the last release');
 });

@@ -1,6 +1,5 @@
 /** Released code with a library, in a process whose time zone and locale differ from those of a release. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 import { Project } from './project.js';
@@ -70,21 +69,22 @@ export class Trip extends Workflow {
 }`,
   'plain.js': "import { local } from './library.js'; console.log(JSON.stringify(local(new Date(0))));",
   'main.js': `import { entities } from 'decoraft/server';
-import { testMachine } from 'decoraft/testing';
-const [Room, Trip] = await Promise.all(process.argv.slice(2).map(async (path) => (await import(path)).default));
+import { loadRelease, testMachine } from 'decoraft/testing';
+import * as current from './generated/operations.js';
+const [Room, Trip] = [current.Room, current.Trip].map((type) => loadRelease(type, 1));
 const readProcess = () => [String(new Date(0)), (0.5).toLocaleString(), new Date().constructor === Date].join();
 const before = readProcess();
 globalThis.setting = 'of the program';
-const rooms = testMachine(entities(Room.load()));
+const rooms = testMachine(entities(Room));
 const room = rooms.get('12');
 const attempt = (call) => { try { return call(); } catch (error) { return error.message; } };
 const local = [room.book('a', new Date(0)), ...room.stored(), room.show()];
 const refusal = attempt(() => room.book('id', new Date(0)));
 const pure = [...room.pure(), rooms.byHour({ limit: 1 }).items[0].key];
-const dice = testMachine(entities(Room.load())).get('1');
+const dice = testMachine(entities(Room)).get('1');
 const drawn = attempt(() => [dice.draw(), process.env.DISTURB && dice.peek(), dice.draw()].filter(Array.isArray).flat());
 const clocks = attempt(room.clocks);
-const trips = testMachine(entities(Trip.load()));
+const trips = testMachine(entities(Trip));
 attempt(() => trips.get('1').start());
 // Without its kept playback, the run replays from its first line.
 if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
@@ -112,11 +112,7 @@ function run(args: readonly string[], env: object): unknown {
   );
 }
 
-function findRelease(name: string): string {
-  return `./releases/${name}/${readdirSync(project.path(`releases/${name}`)).find((file) => file.endsWith('.ts'))}`;
-}
-
-const report = (env: object) => run(['main.js', findRelease('room'), findRelease('trip')], env) as Report;
+const report = (env: object) => run(['main.js'], env) as Report;
 
 beforeAll(async () => {
   await project.decoraft('release');

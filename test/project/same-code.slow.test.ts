@@ -146,7 +146,7 @@ it('the helper of a new query changes neither earlier entries nor earlier runs',
   await expect(start(old)).rejects.toThrow('(changed: bundle)');
 
   project.replace('src/helper.ts', '10', '20');
-  expect(await project.decoraft('release')).toContain('Meter: release 3');
+  expect(await project.decoraft('release')).toContain('Release 3: ');
 });
 
 it('a new query works as soon as the last member has it', async () => {

@@ -60,7 +60,10 @@ function define(
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
   const releases = older
-    ? [...(getDefinition(older).releases ?? []), { id: getId(older), load: () => older }]
+    ? [
+        ...(getDefinition(older).releases ?? []),
+        { id: getId(older), number: getDefinition(older).table.code?.release ?? 1, load: () => older },
+      ]
     : [];
   const indexes = table.operations
     .filter(isIndex)

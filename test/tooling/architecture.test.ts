@@ -21,11 +21,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
   codegen: ['base', 'protocol'],
+  // The releases of Decoraft's own machines, and the file that lists them.
+  releases: [],
+  generated: ['base', 'protocol', 'state-machine', 'releases'],
   host: ['base', 'protocol', 'raft', 'rpc', 'state-machine'],
-  service: ['base', 'protocol', 'rpc', 'state-machine', 'client'],
-  membership: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service'],
-  sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
-  placement: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service'],
+  service: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'generated'],
+  membership: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'generated'],
+  sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership', 'generated'],
+  placement: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'generated'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
   files: ['base', 'storage', 'client', 'service'],
@@ -160,7 +163,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   server: ['backup history erasure workflows', 'group', 'placement monitoring admin', 'node'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
-    'support',
+    'releases',
+    'generated support',
     'barriers channels counter cron elections locks map queue rate-limits results semaphores set value',
     'adapters http',
   ],
@@ -453,7 +457,8 @@ describe('source files', () => {
   });
 
   it("start with a chapter in every layer's index.ts", () => {
-    const silent = layers.filter((name) => {
+    const written = layers.filter((name) => name !== 'generated' && name !== 'releases');
+    const silent = written.filter((name) => {
       const path = join(getDirectory(name), 'index.ts');
       return !/^(?:#!.*\n)?\/\*\*\n? ?\*? ?# /.test(readFileSync(path, 'utf8'));
     });

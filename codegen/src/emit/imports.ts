@@ -170,6 +170,9 @@ export function indexFileName(tables: readonly string[]): string {
   return `operations${others.length === 0 ? (extension ?? '.ts') : '.ts'}`;
 }
 
+/** Without its extension. Like a release, it is never read as a source, or bundled. */
+export const APPLICATION_FILE = 'application.release';
+
 export const INDEX_FILE_NAMES: readonly string[] = ['operations.ts', 'operations.mts', 'operations.cts'];
 
 /** Generated files have the module kind of their source: `.mts`, `.cts` or `.ts`. */

@@ -115,7 +115,7 @@ export function emitTable(model: NamedClass, path: string, version?: number): st
   ].join('\n');
 }
 
-export function emitTableLiteral(model: NamedClass, version: number | undefined): string {
+function emitTableLiteral(model: NamedClass, version: number | undefined): string {
   const table = model.kind === 'service' ? createServiceTable(model) : createOperationTable(model, version);
   const text = formatTable(table).flatMap(wrap).join('\n');
   return `\`\n${text.replaceAll(/[`\\]|\$\{/g, String.raw`\$&`)}\n\``;

@@ -1,9 +1,11 @@
 import { compareText } from 'decoraft/internal/base';
+import type { ClassDescription } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'pathe';
+import { getClassKey } from '../lock/lock.js';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
 import { readSource } from '../read/fingerprint/modules.js';
-import { type Build, hasDraft, isBuiltIn, isReleased } from '../releases/plan.js';
+import { type Build, isBuiltIn } from '../releases/plan.js';
 import { listEarlierServiceCalls } from '../releases/services.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
@@ -14,8 +16,14 @@ import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './s
  * this file cannot forget the table.
  *
  * @param build Set for a machine.
+ * @param applicationPath See `Application.path`. Not set for a fixture.
  */
-export function emitOperations(model: NamedClass, file: OutputFile, build: Build | undefined): string {
+export function emitOperations(
+  model: NamedClass,
+  file: OutputFile,
+  build: Build | undefined,
+  applicationPath: string | undefined,
+): string {
   const { name, exportedName = name, kind, runtime, sourcePath } = model;
   const imports = new Imports(file, [name]);
   const define =
@@ -27,17 +35,12 @@ export function emitOperations(model: NamedClass, file: OutputFile, build: Build
   // A machine sends every error to its caller, a service only the declared ones.
   const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
   const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
-  const modules = build ? listDraftModules(build) : [];
-  const facts = build && [
-    ...emitFacts(build),
-    ...emitProjectFacts(build, file, imports),
-    ...emitDraftModules(modules),
-  ];
+  const application = build && applicationPath && imports.value(applicationPath, 'application');
+  const facts = build && [...emitFacts(build, application), ...emitProjectFacts(build, file)];
   const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
   return wrapLines([
     ...header(relativePath(file.path, sourcePath)),
     ...imports.emit(),
-    ...modules.map((specifier, at) => `import * as $$module${at} from ${quote(specifier)};`),
     '',
     ...(facts ? [`${start}, {`, ...indent(facts), '});'] : [`${start}${codes});`]),
     `export type ${name} = ${source};`,
@@ -45,27 +48,43 @@ export function emitOperations(model: NamedClass, file: OutputFile, build: Build
   ]);
 }
 
-/** Emits the properties of `MachineFacts` that a release has too. They are not in the table, which clients load. */
-export function emitFacts({
-  code: { fingerprint, id, migrations, release },
-  model,
-}: Build): readonly string[] {
-  return emitProperties({
-    state: createStateTypes(model),
-    code: {
-      id,
-      release,
-      fingerprint,
-      migrations: migrations?.map(({ by, dropped, from, renamed }) => ({ from, renamed, dropped, by })),
-    },
-    takesArguments: model.code.takesArguments || undefined,
-  });
+/** Returns the facts that a release has too. They are not in the table, which clients load. */
+export function createFacts({ code, model }: Build): Omit<ClassDescription, 'table'> {
+  const state = createStateTypes(model);
+  const migrations = code.migrations?.map(({ by, dropped, dropsTable, from, renamed }) => ({
+    from,
+    ...(renamed && { renamed }),
+    ...(dropped && { dropped }),
+    ...(dropsTable && { dropsTable }),
+    ...(by && { by }),
+  }));
+  return {
+    ...(state && { state }),
+    code: { id: code.id, fingerprint: code.fingerprint, ...(migrations && { migrations }) },
+    ...(model.code.takesArguments && { takesArguments: true }),
+  };
 }
 
-function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports): readonly string[] {
-  const { model, releases } = build;
+/** @param application The name of its import. */
+function emitFacts(build: Build, application: string | undefined): readonly string[] {
+  const { code, state, takesArguments } = createFacts(build);
+  if (application === undefined)
+    return emitProperties({
+      state,
+      code: { id: code.id, release: 1, fingerprint: code.fingerprint },
+      takesArguments,
+    });
+  return [
+    ...emitProperties({ state, takesArguments }),
+    `...${application}.getFacts(${quote(getClassKey(build))}, {`,
+    ...indent(emitProperties(code)),
+    '}),',
+  ];
+}
+
+function emitProjectFacts(build: Build, { path }: OutputFile): readonly string[] {
+  const { model } = build;
   const { receiverNames } = model.code;
-  const names = releases.map((release) => imports.value(release.path, 'default', `release${release.number}`));
   // A node looks for a package from the generated file, where another version may be installed.
   const sources = Object.entries(model.code.sources)
     .filter(([source]) => !source.includes('/node_modules/'))
@@ -74,27 +93,12 @@ function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports):
     )
     .filter(([, hash]) => hash !== '')
     .toSorted(([one], [other]) => compareText(one, other));
-  return [
-    ...(names.length > 0 ? [`releases: [${names.join(', ')}],`] : []),
-    ...emitProperties({
-      isReleased: isReleased(build) || undefined,
-      earlierServiceCalls: listEarlierServiceCalls(build),
-      receiverNames: receiverNames.length > 0 ? receiverNames : undefined,
-      isBuiltIn: isBuiltIn(model) || undefined,
-      sources: Object.fromEntries(sources),
-    }),
-  ];
-}
-
-/** Returns the keys of `MachineFacts.draftModules`. */
-function listDraftModules(build: Build): readonly string[] {
-  if (isReleased(build) || !hasDraft(build)) return [];
-  return [...build.model.code.packages].filter((name) => name.startsWith('decoraft/')).toSorted();
-}
-
-function emitDraftModules(specifiers: readonly string[]): readonly string[] {
-  const properties = specifiers.map((specifier, at) => `${quote(specifier)}: $$module${at}`);
-  return properties.length > 0 ? [`draftModules: { ${properties.join(', ')} },`] : [];
+  return emitProperties({
+    earlierServiceCalls: listEarlierServiceCalls(build),
+    receiverNames: receiverNames.length > 0 ? receiverNames : undefined,
+    isBuiltIn: isBuiltIn(model) || undefined,
+    sources: Object.fromEntries(sources),
+  });
 }
 
 function emitProperties(object: object): readonly string[] {

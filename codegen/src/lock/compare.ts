@@ -6,15 +6,16 @@ import {
   isWorkflow,
   schemaText,
 } from 'decoraft/internal/protocol';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'pathe';
 import { type CurrentClasses, readCurrentClasses } from '../generate.js';
 import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult } from '../project.js';
-import { findLosses } from '../releases/checks.js';
-import { canRunEntries, listChanges } from '../releases/losses.js';
-import { type Build, listSteps } from '../releases/plan.js';
+import { findLosses, listSenders, type Senders } from '../releases/checks.js';
+import { listChanges } from '../releases/losses.js';
+import { type Build, findRelease, listSteps } from '../releases/plan.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
 import {
+  getApplicationId,
   isLockedMachine,
   isSameShape,
   type Lock,
@@ -27,7 +28,7 @@ import {
   withOpaqueTypes,
 } from './lock.js';
 import { type Change, changeBy, type Rule, VERDICTS } from './rules.js';
-import { isSourceGone } from './update.js';
+import { isSourceGone, readLockOnDisk } from './update.js';
 
 export interface Comparison extends Pick<GenerateResult, 'problems' | 'warnings'> {
   /** Sorted by severity, worst first. Empty if there are problems. */
@@ -65,15 +66,6 @@ export function compareWith(
   return { problems, warnings, changes, classCount: classes.length };
 }
 
-/** Used only to find source files, so an unreadable lock counts as empty. */
-function readLockOnDisk(path: string): Lock {
-  try {
-    return readLock(readFileSync(path, 'utf8'));
-  } catch {
-    return { classes: [] };
-  }
-}
-
 /**
  * Returns all changes since a lock was written: worst first, then by name.
  *
@@ -85,11 +77,12 @@ function compareWithLock(
   { builds, classes }: CurrentClasses,
   isGone: (source: string) => boolean,
 ): readonly Change[] {
-  const senders = lock.classes.filter(isLockedMachine);
+  const senders = listSenders(lock.classes.filter(isLockedMachine));
+  const releaseId = getApplicationId(lock.classes);
   const changes = matchClasses(lock.classes, classes, isGone).flatMap(({ before, now: current }) => {
     const build = builds.find((each) => each === current);
     if (isLockedMachine(before) && build)
-      return [...compareNames(before, build), ...compareMachine(before, build, senders)];
+      return [...compareNames(before, build), ...compareMachine(before, build, senders, releaseId)];
     if (before && current) return [...compareNames(before, current), ...compareOperations(before, current)];
     if (current) return [changeBy(`${current.kind}-added`, current.name, {})];
     return before ? [changeBy(`${before.kind}-removed`, before.name, {})] : [];
@@ -111,21 +104,21 @@ function compareNames(before: LockedClass, { kind, name }: LockedClass): readonl
 function compareMachine(
   before: LockedMachine,
   build: Build,
-  senders: readonly LockedMachine[],
+  senders: Senders,
+  releaseId: string,
 ): readonly Change[] {
-  const { name, releases, version } = build;
+  const { name, version } = build;
   const versions = { before: `version ${before.version}`, after: `version ${version}` };
   if (version < before.version) return [changeBy('version-lowered', name, versions)];
   const changed = listChanges(before, build);
   const isKept =
-    releases.some((release) => canRunEntries(before, release)) &&
-    listSteps(before.version, build) !== undefined;
+    findRelease(build, releaseId) !== undefined && listSteps(before.version, build) !== undefined;
   const code = changeBy(isKept ? 'code-changed' : 'code-not-kept', name, { details: changed });
   const losses = findLosses(before, build, senders).map((loss) =>
     changeBy(loss.code, `${name}.${loss.name}`, { details: [loss.detail] }),
   );
   return [
-    ...(changed.length > 0 ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }] : []),
+    ...(changed.length > 0 ? [{ ...code, remedy: code.remedy?.replace('REF', releaseId) }] : []),
     ...compareOperations(before, build),
     ...losses,
     ...(version > before.version

@@ -30,6 +30,7 @@ export function lockText(lock: Lock): string {
   const blocks = [
     `"format": ${LOCK_FORMAT}`,
     `"note": ${JSON.stringify(NOTE)}`,
+    ...(lock.application ? [`"application": ${JSON.stringify(lock.application)}`] : []),
     `"classes": ${bracketed('[', classes.map(classText), ']', 1)}`,
   ];
   return `${bracketed('{', blocks, '}', 0)}\n`;
@@ -135,14 +136,38 @@ export class LockSyntaxError extends Error {
 
 /** @throws LockSyntaxError for merge conflicts, unknown formats and invalid types. */
 export function readLock(text: string): Lock {
-  if (/^(?:<{7}|>{7}) /m.test(text)) throw new LockSyntaxError('contains merge conflict markers');
+  if (hasConflictMarkers(text)) throw new LockSyntaxError('contains merge conflict markers');
   const json = parseOrThrow(() => JSON.parse(text) as unknown, 'is not valid JSON');
   const { format } = check(v.object({ format: v.number() }), json);
   if (format !== LOCK_FORMAT)
     throw new LockSyntaxError(
       `has format ${format}, but this version of Decoraft reads format ${LOCK_FORMAT}`,
     );
-  return check(v.object({ classes: v.array(CLASS) }), json);
+  return check(v.object({ application: v.optional(APPLICATION), classes: v.array(CLASS) }), json);
+}
+
+export const hasConflictMarkers = (text: string): boolean => /^(?:<{7}|>{7}) /m.test(text);
+
+/** The groups are our lines and theirs. With the style `diff3`, git puts the common ancestor between them. */
+const CONFLICT = /^<{7} .*([^]*?)(?:^\|{7}[^]*?)?^={7}$([^]*?)^>{7} .*/gm;
+
+/**
+ * Returns the classes of both sides of a lock with conflicts. Git merges lines, so a side may be invalid. That side is
+ * skipped: the sources and the releases have all that deployed data depends on.
+ */
+export function readConflictedLock(text: string): Lock {
+  const sides = ['$1', '$2'].flatMap((side) => {
+    try {
+      return readLock(text.replaceAll(CONFLICT, side));
+    } catch {
+      return [];
+    }
+  });
+  const all = sides.toReversed().flatMap(({ classes }) => classes);
+  return {
+    application: sides.find(({ application }) => application)?.application,
+    classes: [...new Map(all.map((each) => [`${each.source} ${each.name}`, each])).values()],
+  };
 }
 
 function check<Output>(schema: v.GenericSchema<unknown, Output>, json: unknown): Output {
@@ -158,6 +183,8 @@ function parseOrThrow<Value>(parse: () => Value, problem: string): Value {
     throw new LockSyntaxError(`${problem}: ${getErrorMessage(cause)}`, { cause });
   }
 }
+
+const APPLICATION = v.object({ name: v.string(), releases: v.string() });
 
 const COUNT = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
@@ -204,6 +231,7 @@ const MIGRATION = v.object({
   from: ID,
   renamed: v.exactOptional(TEXTS),
   dropped: v.exactOptional(v.array(v.string())),
+  dropsTable: v.exactOptional(v.literal(true)),
   by: v.exactOptional(v.string()),
   method: v.exactOptional(ID),
   types: v.exactOptional(ID),
@@ -219,15 +247,14 @@ const CALLED_SERVICE = v.object({
 });
 
 const CODE = v.object({
+  key: v.exactOptional(v.string()),
   id: ID,
-  release: COUNT,
   fingerprint: TEXTS,
   migrations: v.exactOptional(v.array(MIGRATION)),
   queries: v.string(),
   defers: v.array(v.string()),
   services: v.exactOptional(v.array(CALLED_SERVICE)),
   enums: v.exactOptional(v.record(v.string(), v.record(v.string(), v.string()))),
-  releases: v.exactOptional(v.string()),
 });
 
 const REGISTRATION = v.object({

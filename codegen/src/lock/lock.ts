@@ -1,6 +1,6 @@
 import { compareText } from 'decoraft/internal/base';
 import {
-  type Code,
+  type ClassCode,
   findReferencedNames,
   LOCK_FILE_NAME,
   type Migration,
@@ -13,6 +13,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'pathe';
+import { digest } from '../digest.js';
 import { type CodeModel, listNames, type NamedClass, type Registration } from '../model.js';
 import type { Position } from '../problem.js';
 
@@ -21,8 +22,17 @@ import type { Position } from '../problem.js';
  * Users commit it, so that changes show up in a diff and can be compared with a release.
  */
 export interface Lock {
+  /** Absent before the first release. */
+  readonly application?: LockedApplication | undefined;
   /** Sorted by name, then by source. */
   readonly classes: readonly LockedClass[];
+}
+
+export interface LockedApplication {
+  /** See `Code.application`. Stays when the package is renamed. */
+  readonly name: string;
+  /** The folder of the releases, relative to the lock. */
+  readonly releases: string;
 }
 
 export interface LockedClass {
@@ -65,18 +75,26 @@ export interface CalledService {
   readonly types: Readonly<Record<string, string>>;
 }
 
-export interface LockedCode extends Code, Pick<CodeModel, 'defers' | 'queries'> {
+export interface LockedCode extends ClassCode, Pick<CodeModel, 'defers' | 'queries'> {
+  /** Identifies the class in all releases, if its name does not: after a rename, or if two classes share a name. */
+  readonly key?: string;
   readonly services?: readonly CalledService[];
   readonly enums?: StoredEnums;
   readonly migrations?: readonly LockedMigration[];
-  /** The directory of the releases, relative to the lock, once it exists. Stays when the class is renamed. */
-  readonly releases?: string;
 }
 
 export type LockedMachine = LockedClass & { readonly code: LockedCode };
 
 export const isLockedMachine = (locked: LockedClass | undefined): locked is LockedMachine =>
   locked?.code !== undefined;
+
+export const getClassKey = ({ code, name }: LockedClass): string => code?.key ?? name;
+
+/** Returns `Code.id` for the machines among some classes. The lock omits it, because every merge would conflict there. */
+export function getApplicationId(classes: readonly LockedClass[]): string {
+  const machines = classes.filter(isLockedMachine).map((each) => `${getClassKey(each)} ${each.code.id}`);
+  return digest(machines.toSorted());
+}
 
 export interface LockedOperation {
   readonly id: number;

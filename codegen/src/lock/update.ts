@@ -5,9 +5,11 @@ import { createOperation, createServiceMethod } from '../emit/operations.js';
 import { Schemas } from '../schemas.js';
 import { getFirstName, isInternal, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
-import { readLock } from './lock-text.js';
+import type { GenerateOptions } from '../project.js';
+import { hasConflictMarkers, readConflictedLock, readLock } from './lock-text.js';
 import {
   type CurrentClass,
+  isLockedMachine,
   type Lock,
   type LockedClass,
   type LockedOperation,
@@ -16,8 +18,52 @@ import {
 } from './lock.js';
 import { createOpaqueSchema, getFields } from './state-types.js';
 
+interface LockFile {
+  readonly lock: Lock;
+  /** Whether git has left conflict markers in it. Its entries may then mix the lines of two branches. */
+  readonly hasConflicts: boolean;
+}
+
+/** Each run reads the lock twice. */
+let lastRead: (LockFile & { readonly text: string }) | undefined;
+
+/** @throws LockSyntaxError If the file is invalid. */
+function readLockFile(path: string | undefined): LockFile {
+  if (path === undefined || !existsSync(path)) return { lock: NO_LOCK, hasConflicts: false };
+  const text = readFileSync(path, 'utf8');
+  const hasConflicts = hasConflictMarkers(text);
+  if (lastRead?.text !== text)
+    lastRead = { text, hasConflicts, lock: hasConflicts ? readConflictedLock(text) : readLock(text) };
+  return lastRead;
+}
+
+/** Used only to find source files, so an unreadable lock counts as empty. */
+export function readLockOnDisk(path: string): Lock {
+  try {
+    return readLockFile(path).lock;
+  } catch {
+    return NO_LOCK;
+  }
+}
+
+/** Adds the files of all machines in the lock, because an application cannot be generated or released in parts. */
+export function addLockedSources(
+  found: readonly string[],
+  { lockPath, omitsBundlePart }: GenerateOptions,
+): readonly string[] {
+  // Globs that match nothing are a mistake, which must be reported.
+  if (lockPath === undefined || omitsBundlePart || found.length === 0) return found;
+  const machines = readLockOnDisk(lockPath).classes.filter(isLockedMachine);
+  const locked = machines
+    .map(({ source }) => resolve(dirname(lockPath), source))
+    .filter((path) => existsSync(path));
+  // After a file is renamed to another case, Windows and macOS still find it by its old name.
+  const known = new Set(found.map((path) => path.toLowerCase()));
+  return [...found, ...new Set(locked.filter((path) => !known.has(path.toLowerCase())))].toSorted();
+}
+
 /** The classes of a run, and their entries in the lock. */
-export interface MatchedClasses {
+export interface MatchedClasses extends LockFile {
   readonly pairs: readonly { readonly before: LockedClass | undefined; readonly now: CurrentClass }[];
   /** The entries whose files this run did not read. They stay unchanged. */
   readonly unread: readonly LockedClass[];
@@ -35,12 +81,19 @@ export function matchWithLock(
   classes: readonly CurrentClass[],
   sources: ReadonlySet<string>,
 ): MatchedClasses {
-  let lock: Lock;
+  let file: LockFile;
   try {
-    lock = path !== undefined && existsSync(path) ? readLock(readFileSync(path, 'utf8')) : NO_LOCK;
+    file = readLockFile(path);
   } catch (error) {
-    return { pairs: [], unread: [], findings: [createUnreadableLock(path!, error)] };
+    return {
+      lock: NO_LOCK,
+      hasConflicts: false,
+      pairs: [],
+      unread: [],
+      findings: [createUnreadableLock(path!, error)],
+    };
   }
+  const { hasConflicts, lock } = file;
   const all = matchClasses(lock.classes, classes, isSourceGone(path ?? '', sources));
   const pairs = all.flatMap(({ before, now }) =>
     now
@@ -48,10 +101,14 @@ export function matchWithLock(
       : [],
   );
   return {
+    lock,
+    hasConflicts,
     pairs,
     unread: lock.classes.filter((locked) => !all.some(({ before }) => before === locked)),
     findings: all.flatMap(({ before, now }) =>
-      before && now ? now.operations.flatMap((operation) => checkFormerName(operation, before, now)) : [],
+      before && now && !hasConflicts
+        ? now.operations.flatMap((operation) => checkFormerName(operation, before, now))
+        : [],
     ),
   };
 }
@@ -74,7 +131,7 @@ function createUnreadableLock(path: string, error: unknown): Finding {
     subject: '',
     message: `${basename(path)} ${getErrorMessage(error)}`,
     remedy:
-      'Restore it from git (after a merge conflict with `git checkout --ours` or `--theirs`), and generate again. If its format is newer, update @decoraft/cli; if it is older, delete the file.',
+      'Restore it from git, and generate again. If its format is newer, update @decoraft/cli; if it is older, delete the file.',
   };
 }
 

@@ -9,7 +9,6 @@
  * - `libraries.ts` bundles each library.
  * - `script.ts` adds the statements of `guards.ts` and `generators.ts` to both, and maps their lines to the sources.
  */
-import { compareText } from 'decoraft/internal/base';
 import { readFileSync } from 'node:fs';
 import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
 import { findNearest } from '../project.js';
@@ -23,6 +22,7 @@ import { addLines, type MappedCode } from './script.js';
 export interface ProgramOptions {
   /** The directory of the lock. */
   readonly root: string;
+  /** Their files are evaluated in this order. */
   readonly classes: readonly { readonly sourcePath: string; readonly exportedName: string }[];
   readonly tsconfig: string | undefined;
   /** Whether the machines are part of Decoraft, and import its layers by path. */
@@ -56,7 +56,7 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
     isEsm: paths.some(isEsmFile),
   };
   const files = new Graph(options).read(paths);
-  const targets = listInOrder(files.toSorted((one, other) => compareText(one.name, other.name)));
+  const targets = listInOrder(files);
   const linker = new Linker();
   const own = targets
     .filter((target) => target.kind === 'own')

@@ -4,6 +4,7 @@ import type { LockedMachine } from '../lock/lock.js';
 import { parseDeferredCall } from '../model.js';
 import type { Finding } from '../problem.js';
 import { findRenumbered } from './enums.js';
+import { listDistinct } from './folder.js';
 import {
   classifyTables,
   findCallLosses,
@@ -15,21 +16,32 @@ import {
 } from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
 import { type Build, listSteps } from './plan.js';
-import { isOutdated, type ReleaseFile } from './release-file.js';
+
+/** The calls that earlier code may have left behind, as in `CodeModel.defers`, and the names of its classes. */
+export interface Senders {
+  readonly names: readonly string[];
+  readonly calls: readonly string[];
+  readonly callsOfRuns: readonly string[];
+}
+
+/** For each description of a release, the last comparison that has found no loss. */
+const passed = new WeakMap<object, { readonly model: object; readonly inputs: string }>();
+
+/** @param machines All code that may have scheduled timers or sent messages. */
+export function listSenders(machines: readonly LockedMachine[]): Senders {
+  return {
+    names: [...new Set(machines.map(({ name }) => name))],
+    calls: [...new Set(machines.flatMap(({ code }) => code.defers))],
+    callsOfRuns: [...new Set(machines.filter(isWorkflow).flatMap(({ code }) => code.defers))],
+  };
+}
 
 /**
  * Reports all that a build would lose of its releases and of its draft.
  *
- * @param senders All code that may have scheduled timers or sent messages.
  * @param types The specifier of the file with the types of its states.
  */
-export function checkBuild(
-  build: Build,
-  senders: readonly LockedMachine[],
-  types: string,
-): readonly Finding[] {
-  const outdated = build.releases.findLast(isOutdated);
-  if (outdated) return [describeOutdated(build, outdated)];
+export function checkBuild(build: Build, senders: Senders, types: string): readonly Finding[] {
   const [blocking] = checkMigrations(build, types);
   if (blocking) return [blocking];
   const findings = new Map<string, Finding>();
@@ -41,36 +53,26 @@ export function checkBuild(
     const finding = describeLoss(loss, build, 'the code that was generated last', types);
     findings.set(loss.name, { ...finding, remedy: `${finding.remedy}\n    ${RESET}` });
   }
-  for (const release of releases.filter(({ isPruned }) => !isPruned))
-    for (const loss of findLosses(release, build, senders))
-      findings.set(loss.name, describeLoss(loss, build, `release ${release.number}`, types));
+  const inputs = JSON.stringify([build.code.id, senders, releases.length]);
+  for (const older of listDistinct(releases)) {
+    const last = passed.get(older.code);
+    if (last?.model === build.model && last.inputs === inputs) continue;
+    const losses = findLosses(older, build, senders);
+    if (losses.length === 0) passed.set(older.code, { model: build.model, inputs });
+    for (const loss of losses)
+      findings.set(loss.name, describeLoss(loss, build, `release ${older.release.number}`, types));
+  }
   return [...findings.values()];
 }
 
-function describeOutdated({ code, model, name }: Build, { number }: ReleaseFile): Finding {
-  return {
-    code: 'release-outdated',
-    position: model.position,
-    subject: name,
-    message: `release ${number} needs an older version of Decoraft`,
-    remedy:
-      'Save the data with `decoraft dump` of that version. Then remove the migrations from the class, run ' +
-      `\`npx decoraft release --discard ${code.releases}\`, and import the dump into a new cluster.`,
-  };
-}
-
 /** Returns all that `older` may have left behind, and that a build would lose. */
-export function findLosses(
-  older: LockedMachine,
-  build: Build,
-  senders: readonly LockedMachine[],
-): readonly Loss[] {
+export function findLosses(older: LockedMachine, build: Build, senders: Senders): readonly Loss[] {
   const own = new Set([older, build, ...build.releases].map(({ name }) => name));
-  const isCalledBy = (callers: readonly LockedMachine[]): IsCalled => {
-    const calls = callers
-      .flatMap(({ code }) => code.defers.map(parseDeferredCall))
+  const isCalledBy = (defers: readonly string[]): IsCalled => {
+    const calls = defers
+      .map(parseDeferredCall)
       // A receiver without a name in the lock may be a base class.
-      .filter(({ receiver }) => own.has(receiver) || !senders.some(({ name }) => name === receiver));
+      .filter(({ receiver }) => own.has(receiver) || !senders.names.includes(receiver));
     return (operation, ...kinds) =>
       calls
         .filter(({ kind }) => kinds.includes(kind) && operation.kind === (kind === 'query' ? 'qry' : 'cmd'))
@@ -78,8 +80,8 @@ export function findLosses(
   };
   return [
     ...(isWorkflow(older) ? findRunFieldLosses(older, build) : findUnmigrated(older, build)),
-    ...findCallLosses(older, build, isCalledBy(senders)),
-    ...findResultLosses(older, build, isCalledBy(senders.filter(isWorkflow))),
+    ...findCallLosses(older, build, isCalledBy(senders.calls)),
+    ...findResultLosses(older, build, isCalledBy(senders.callsOfRuns)),
     ...findEventLosses(older, build),
   ];
 }

@@ -1,171 +1,155 @@
-/** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
-import { getErrorMessage } from 'decoraft/internal/base';
-import { DRAFTS_DIRECTORY, getLinesPath, isWorkflow } from 'decoraft/internal/protocol';
-import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
-import { dirname, isAbsolute } from 'pathe';
-import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
-import { emitInputsComment, emitRelease } from '../emit/release.js';
-import type { LockedMachine } from '../lock/lock.js';
+/** Writes and deletes releases. The generator must run again after a change of the releases. */
+import { compareText, getErrorMessage } from 'decoraft/internal/base';
+import { type ClassDescription, formatTable, getLinesPath, isWorkflow } from 'decoraft/internal/protocol';
+import { existsSync, renameSync } from 'node:fs';
+import { isAbsolute } from 'pathe';
+import { RELEASE } from '../bundler.js';
+import { createOperationTable } from '../emit/operations.js';
+import { createFacts } from '../emit/registration.js';
+import { lockText } from '../lock/lock-text.js';
+import { getClassKey } from '../lock/lock.js';
+import { compileProgram, type ModuleCode } from '../modules/program.js';
 import { writeFiles } from '../write-files.js';
-import { canRunEntries, listChanges } from './losses.js';
-import { type Build, findRelease, hasDraft, isReleased } from './plan.js';
-import {
-  createKeptCode,
-  getDraftPath,
-  getNextNumber,
-  type KeptCode,
-  readDraft,
-  readReleases,
-  type ReleaseFile,
-  toReleaseFile,
-} from './release-file.js';
+import { writeDraft } from './drafts.js';
+import type { KeptCode, ReleaseFolder } from './folder.js';
+import { listChanges } from './losses.js';
+import { type Application, type Build, isBuiltIn } from './plan.js';
 import { retire } from './retired.js';
-import { joinLines } from './script.js';
-import { listUnusedModules, parseCode, planReleaseFiles } from './shared-modules.js';
-
-/** A node needs only the drafts since its last snapshot, and takes one at each switch. */
-const MAX_DRAFTS = 1_000;
+import { createStored, type Stored } from './stored-text.js';
 
 /**
- * Bundles a class, or returns its draft if that has the same bundle. Its generated files must be on disk.
+ * Compiles an application. Its generated files must be on disk.
  *
  * @throws Error If the bundler fails.
  */
-export function freeze(build: Build): KeptCode {
-  const { code, exportedName = build.name, runtime, sourcePath } = build.model;
+export function freeze({ builds: unsorted, id, name, number, root }: Application): KeptCode {
+  // Classes load in this order, which must not change when a file moves.
+  const builds = unsorted.toSorted((one, other) => compareText(getClassKey(one), getClassKey(other)));
+  const { classes, externals, modules: compiled } = compile(builds, root);
+  const modules = compiled.map(({ code, ...head }) => createStored(head, code));
+  const descriptions = builds.map(describeClass);
+  return {
+    manifest: {
+      application: name,
+      id,
+      number,
+      descriptions: Object.fromEntries(
+        builds.map((build, at) => [getClassKey(build), descriptions[at]!.hash]),
+      ),
+      classes,
+      modules: modules.map(({ hash }) => hash),
+      externals,
+    },
+    parts: new Map([...descriptions, ...modules].map((part) => [part.hash, part])),
+  };
+}
+
+function compile(builds: readonly Build[], root: string) {
+  const [tsconfig, ...others] = new Set(builds.map((build) => build.tsconfig));
+  const models = builds.map(({ model }) => model);
   try {
-    const bundle = bundleClass({
-      sourcePath,
-      exportedName,
-      tsconfig: build.tsconfig,
-      packages: code.packages,
-      isBuiltIn: isAbsolute(runtime.machine),
+    return compileProgram({
+      root,
+      classes: models.map(({ name, exportedName = name, sourcePath }) => ({ sourcePath, exportedName })),
+      // Without one, the bundler takes the nearest for each file.
+      tsconfig: others.length === 0 ? tsconfig : undefined,
+      isBuiltIn: models.some(({ runtime }) => isAbsolute(runtime.machine)),
+      includesCollections: models.some(({ code }) => code.packages.has('@decoraft/collections')),
     });
-    const draft = readDraft(build.root, build.code.id);
-    if (draft?.text.includes(emitInputsComment(build, bundle))) return draft;
-    return createKeptCode(build, emitRelease(build, bundle));
   } catch (cause) {
     throw new Error(
-      `cannot keep the code of ${build.name}: ${getErrorMessage(cause)}; move what the class uses to a module without that problem`,
+      `cannot keep the code of the machines: ${getErrorMessage(cause)}; move what they use to a module without that problem`,
       { cause },
     );
   }
 }
 
-/**
- * Keeps the bundle of each machine on this computer. Nodes and tests run it until it is released, and need it
- * for their logs after the next edit.
- *
- * @returns An error message for each machine that the bundler refuses.
- */
-export function keepDrafts(builds: readonly Build[]): readonly string[] {
-  const bundled = builds.filter(hasDraft);
-  const errors = bundled.flatMap((build) => {
-    try {
-      const draft = freeze(build);
-      writeDraft(getDraftPath(build.root, build.code.id), draft);
-      writeLines(build, draft);
-      return [];
-    } catch (thrown) {
-      return [getErrorMessage(thrown)];
-    }
+function describeClass(build: Build): Stored<ClassDescription> {
+  const table = formatTable(createOperationTable(build.model, build.version)).join('\n');
+  const entry = lockText({ classes: [build] }).replaceAll(/\n */g, '');
+  return createStored({ table, ...createFacts(build) }, entry);
+}
+
+/** Keeps the current code on this computer, for nodes and tests. Throws like {@link freeze}. */
+export function keepDraft(application: Application | undefined): void {
+  // Decoraft's own machines run from their package.
+  if (!application || isBuiltIn(application.builds[0]!.model)) return;
+  const draft = freeze(application);
+  writeDraft(application.root, draft);
+  writeLines(application, draft);
+}
+
+/** A release keeps its files when a comment moves the lines of a source, but breakpoints need the new lines. */
+function writeLines({ folder, isReleased, root }: Application, { manifest, parts }: KeptCode): void {
+  const last = folder.releases.at(-1);
+  if (!last) return;
+  const files = manifest.modules.flatMap((hash) => {
+    const { body, head } = parts.get(hash) as Stored<Omit<ModuleCode, 'code'>>;
+    if (head.sources.every((source) => source.startsWith('node_modules/'))) return [];
+    const path = `${root}/${getLinesPath(body)}`;
+    // A draft has its own lines, but a file from an earlier run would replace them.
+    const isNeeded = (isReleased && !last.modules.includes(hash)) || existsSync(path);
+    return isNeeded ? { path, text: JSON.stringify({ lines: head.lines, sources: head.sources }) } : [];
   });
-  if (errors.length < bundled.length)
-    removeOldDrafts(`${builds[0]!.root}/${DRAFTS_DIRECTORY}`, MAX_DRAFTS + builds.length);
-  return errors;
-}
-
-function writeDraft(path: string, { text }: KeptCode): void {
-  const files = [
-    { path: `${dirname(path)}/.gitignore`, text: '*\n' },
-    // A draft is the output of a bundler, which the linters of users must skip.
-    { path: `${path}.cjs`, text: `/* eslint-disable */\n${toCommonJs(text)}` },
-    { path: `${path}.txt`, text },
-  ];
   writeFiles({ files, orphans: [] });
-  // An unchanged file is not written again, but must count as used.
-  utimesSync(`${path}.txt`, new Date(), new Date());
 }
 
-/** A release keeps its file when a comment moves the lines of its source, but breakpoints need the new lines. */
-function writeLines(build: Build, { text }: KeptCode): void {
-  if (build.releases.length === 0) return;
-  const { code, lines, sources } = joinLines(parseCode(text).lines);
-  const file = {
-    path: `${build.root}/${getLinesPath(code)}`,
-    text: JSON.stringify({ lines: lines.join(' '), sources }),
-  };
-  // A draft has its own map, unless it shares its code with a release.
-  if (isReleased(build) || existsSync(file.path)) writeFiles({ files: [file], orphans: [] });
+/** Writes a release, and returns the path of its manifest. */
+export function writeRelease(folder: ReleaseFolder, code: KeptCode): string {
+  const files = folder.add(code);
+  // In order, so that an interruption leaves no manifest without its parts.
+  for (const file of files) writeFiles({ files: [file], orphans: [] });
+  return files.at(-1)!.path;
 }
 
-function removeOldDrafts(directory: string, limit: number): void {
-  const paths = readdirSync(directory)
-    .filter((name) => name.endsWith('.txt'))
-    .map((name) => `${directory}/${name}`);
-  if (paths.length <= limit) return;
-  const drafts = paths.map((path) => ({ path, usedMs: statSync(path).mtimeMs }));
-  for (const { path } of drafts.toSorted((one, other) => other.usedMs - one.usedMs).slice(limit))
-    for (const file of [path, path.replace(/txt$/, 'cjs')]) rmSync(file, { force: true });
+/** Deletes the parts that no release needs any more, and returns their paths. */
+export function removeUnusedParts(folder: ReleaseFolder): readonly string[] {
+  return writeFiles({ files: [], orphans: folder.reopen().listUnusedParts() }).removed;
 }
 
-/** Returns the parts that have changed since the last release; `undefined` if there is no release. */
-export function listUnreleased(build: Build): readonly string[] | undefined {
-  const last = build.releases.at(-1);
-  return last && listChanges(last, build);
+/** Describes each class that differs from the last release, as in `Till changes command sell`. */
+export function listUnreleased({ builds, folder }: Application): readonly string[] {
+  const last = folder.releases.at(-1);
+  const changes = builds.flatMap((build) => {
+    const before = build.releases.find(({ release }) => release === last);
+    if (!before) return `${build.name} is new`;
+    if (before.code.id === build.code.id) return [];
+    // The fingerprint has the code of a workflow under `start`, a command that the user has not written.
+    const parts = listChanges(before, build).map((part) =>
+      part === 'command start' && isWorkflow(build) ? 'workflow run' : part,
+    );
+    return parts.length > 0
+      ? `${build.name} changes ${parts.join(', ')}`
+      : `${build.name} has additions, or other types, queries or options`;
+  });
+  const keys = new Set(builds.map(getClassKey));
+  const removed = Object.keys(last?.descriptions ?? {}).filter((key) => !keys.has(key));
+  return [...changes, ...removed.map((key) => `${folder.listHistory(key).at(-1)!.name} is removed`)];
 }
 
-/** Returns the next release of a machine; `undefined` if the last one has its code. A release never changes. */
-export function planRelease(build: Build): ReleaseFile | undefined {
-  if (isReleased(build)) return undefined;
-  return toReleaseFile(freeze(build), build.directory, build.code.release);
+/** Deletes the releases that no data needs if it has reached the code with this ID, and returns their paths. */
+export function prune({ builds, folder }: Application, oldestId: string): readonly string[] {
+  // After a revert, two releases have the ID. The data may have reached only the first.
+  const oldest = folder.releases.find(({ id, isPruned }) => id === oldestId && !isPruned)?.number ?? 0;
+  const needed = new Set(builds.flatMap((build) => listNeeded(build, oldest)));
+  const deleted: string[] = [];
+  for (const { id, isPruned, path } of folder.releases.filter(({ number }) => number < oldest)) {
+    if (!needed.has(id)) deleted.push(path);
+    else if (!isPruned) renameSync(path, path.replace(RELEASE, '.pruned$&'));
+  }
+  for (const path of deleted) retire(path, 'pruned');
+  return deleted;
 }
 
-/** Writes the result of {@link planRelease}, with the shared modules that are not stored yet. */
-export function writeRelease(release: ReleaseFile, { importExtension }: Build): void {
-  writeFiles({ files: planReleaseFiles(release, importExtension), orphans: [] });
-}
-
-/** Deletes the shared modules that no release imports any more, and returns their paths. */
-export function removeUnusedModules(builds: readonly Build[]): readonly string[] {
-  const neighbours = new Map(builds.map(({ directory }) => [dirname(directory), directory]));
-  return writeFiles({ files: [], orphans: [...neighbours.values()].flatMap(listUnusedModules) }).removed;
-}
-
-/** Adds earlier code to the releases of a machine. Returns `undefined` if they have it already. */
-export function addRelease(kept: KeptCode, build: Build): ReleaseFile | undefined {
-  const { directory } = build;
-  const releases = readReleases(directory);
-  if (findRelease({ releases }, kept.code.id)) return undefined;
-  // Its own number keeps it before the releases that have followed it.
-  const isTaken = releases.some(({ number }) => number === kept.code.release);
-  const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases, directory));
-  const release = toReleaseFile(kept, directory, number);
-  writeRelease(release, build);
-  return release;
-}
-
-/** Deletes the releases that no data needs if it has reached `oldest`, and returns their paths. */
-export function prune(build: Build, oldest: LockedMachine): readonly string[] {
-  const first = build.releases.findLastIndex(
-    (release) => release.number <= oldest.code.release && canRunEntries(oldest, release),
-  );
-  const old = build.releases.slice(0, Math.max(0, first));
-  const kept = build.releases.slice(Math.max(0, first));
-  // An entity may keep an old version, or lack a later field, for any length of time. So may a run keep its code.
+/** An entity may keep an old version, or lack a later field, for any length of time. So may a run keep its code. */
+function listNeeded(build: Build, oldest: number): readonly (string | undefined)[] {
+  const { fields, releases, version } = build;
+  const kept = releases.filter(({ release }) => release.number >= oldest);
   const migrations = [...kept, build].flatMap(({ code }) => code.migrations ?? []);
-  const lacksField = old.find(
-    (release) => release.version === build.version && release.fields.length < build.fields.length,
-  );
-  const needed = old.filter(
-    (release) =>
-      isWorkflow(release) ||
-      release === lacksField ||
-      migrations.some(({ by, from }) => [by, from].includes(release.code.id)),
-  );
-  for (const { isPruned, path } of needed)
-    if (!isPruned) renameSync(path, path.replace(RELEASE, '.pruned$&'));
-  const paths = old.filter((release) => !needed.includes(release)).map(({ path }) => path);
-  for (const path of paths) retire(path, 'pruned');
-  return paths;
+  const lacksField = releases.find((each) => each.version === version && each.fields.length < fields.length);
+  return [
+    ...migrations.flatMap(({ by, from }) => [by, from]),
+    lacksField?.release.id,
+    ...releases.filter(isWorkflow).map(({ release }) => release.id),
+  ];
 }

@@ -237,9 +237,3 @@ export function listChanges(older: LockedMachine, now: LockedMachine): readonly 
     ]),
   ];
 }
-
-/** Whether a node can run the entries of `older` with the code of `other`. */
-export function canRunEntries(older: LockedMachine, other: LockedMachine): boolean {
-  const changed = findChangedParts(older.code.fingerprint, other.code.fingerprint);
-  return changed.length === 0 && listChanges(older, other).length === 0;
-}

@@ -48,6 +48,7 @@ export function describeMigrate(
 
 function* checkHistory({
   draft,
+  draftId,
   lacksDraft,
   model: { position },
   name: subject,
@@ -55,7 +56,7 @@ function* checkHistory({
   root,
   version,
 }: Build): Iterable<Finding> {
-  const recover = `run \`npx decoraft release --from ${draft?.code.id}\`.\n    ${RESET}`;
+  const recover = `run \`npx decoraft release --from ${draftId}\`.\n    ${RESET}`;
   if (lacksDraft)
     yield {
       code: 'release-missing',
@@ -85,14 +86,19 @@ function* checkHistory({
     const [ours, theirs] = [one, other].map(({ code }) =>
       JSON.stringify(code.migrations?.map(({ dropped, from, renamed }) => [from, renamed, dropped])),
     );
-    if (other.number > one.number && ours === theirs) continue;
+    if (other.release.number > one.release.number && ours === theirs) continue;
+    const adviseDiscard = ({ code }: LockedMachine): string => {
+      const same = releases.filter(
+        (each) => each.code.fingerprint['migration'] === code.fingerprint['migration'],
+      );
+      return `\`npx decoraft release --discard ${same.map(({ release }) => relative(root, release.path)).join(' ')}\``;
+    };
     yield {
       code: 'release-conflict',
       position,
       subject,
-      message: `has two different migrations to version ${one.version}: ${relative(root, one.path)} and ${relative(root, other.path)}`,
-      remedy:
-        'Run `npx decoraft release --discard FILE` for the release that was never deployed. Its migration then leads to the next version.',
+      message: `has two different migrations to version ${one.version}: ${relative(root, one.release.path)} and ${relative(root, other.release.path)}`,
+      remedy: `Discard the one that was never deployed, with ${adviseDiscard(one)} or ${adviseDiscard(other)}. Its migration then leads to the next version.`,
     };
   }
 }
@@ -139,12 +145,12 @@ function* checkUndo(build: Build, types: string): Iterable<Finding> {
   const isUndone = earlier && hasItsCode(build) && !current.some(hasItsCode);
   const { by, dropped, renamed } = last.code.migrations?.at(-1) ?? {};
   if (!isUndone || !(by ?? dropped ?? renamed)) return;
-  const files = current.map(({ path }) => relative(root, path)).join(' ');
+  const files = current.map(({ release }) => relative(root, release.path)).join(' ');
   yield {
     code: 'migration-undone',
     position: model.position,
     subject,
-    message: `has the code of release ${earlier.number} again, but would still migrate its state to version ${version}`,
+    message: `has the code of release ${earlier.release.number} again, but would still migrate its state to version ${version}`,
     remedy: `If no group has switched to version ${version}, run \`npx decoraft release --discard ${files}\`. Otherwise migrate back:${describeMigrate(build, types)}`,
   };
 }

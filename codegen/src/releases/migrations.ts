@@ -9,12 +9,16 @@ import {
   withOpaqueTypes,
 } from '../lock/lock.js';
 import { type CodeModel, isIndexMember, type NamedMachine } from '../model.js';
+import type { ReleasedClass } from './folder.js';
 import { classifyTables, findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & {
   readonly model: NamedMachine;
   /** The result of `toLinkParts`. */
   readonly links: Fingerprint;
+  /** Its entry in the lock: the class as it was generated last. */
+  readonly previous: LockedMachine | undefined;
+  readonly tsconfig: string | undefined;
 };
 
 interface MigrationOptions {
@@ -26,15 +30,17 @@ interface MigrationOptions {
 /** Returns the migrations of the last release, and the one that the class adds or repairs. */
 export function planMigrations(
   now: CurrentMachine,
-  releases: readonly LockedMachine[],
+  releases: readonly ReleasedClass[],
   { isReleased, repairsMigration }: MigrationOptions,
 ): readonly LockedMigration[] {
   const last = releases.at(-1);
   if (!last) return [];
-  const { id, migrations: released = [] } = last.code;
+  const { id } = last.release;
+  const { migrations: released = [] } = last.code;
   const method = describeMethod(now);
   const isOwn = (at: number): boolean => now.model.evolution.migrate?.from === at + 1;
-  const step = findStep(last, now) ?? findUnstoredValues(now, releases);
+  const described = findStep(last, now);
+  const step = described ? { from: id, ...described } : findUnstoredValues(now, releases);
   const repaired = released.findIndex(
     (each, at) =>
       repairsMigration && isOwn(at) && (each.method !== method.method || each.types !== method.types),
@@ -48,7 +54,10 @@ export function planMigrations(
 }
 
 /** Returns the migration that a class describes for the state of `older`, if any. */
-export function findStep(older: LockedMachine, now: CurrentMachine): LockedMigration | undefined {
+export function findStep(
+  older: LockedMachine,
+  now: CurrentMachine,
+): Omit<LockedMigration, 'from'> | undefined {
   const { code, evolution } = now.model;
   const method = evolution.migrate?.from === older.version ? evolution.migrate : undefined;
   const pairs = Object.entries(evolution.renamed).filter(
@@ -67,9 +76,9 @@ export function findStep(older: LockedMachine, now: CurrentMachine): LockedMigra
     .toSorted();
   if (!method && pairs.length + dropped.length === 0) return undefined;
   return {
-    from: older.code.id,
     ...(pairs.length > 0 && { renamed }),
     ...(dropped.length > 0 && { dropped }),
+    ...(dropped.some((name) => tables.has(name)) && { dropsTable: true }),
     ...(method && describeMethod(now)),
   };
 }
@@ -109,16 +118,18 @@ export function hashIndexes(
 /** An entity that is older than a field shows its initial value, so it must store that before the value changes. */
 function findUnstoredValues(
   now: CurrentMachine,
-  releases: readonly LockedMachine[],
+  releases: readonly ReleasedClass[],
 ): LockedMigration | undefined {
-  const current = releases.filter(({ version }) => version === releases.at(-1)!.version);
+  const current = releases.filter(
+    ({ code, version }, at) => version === releases.at(-1)!.version && code !== releases[at + 1]?.code,
+  );
   const late = now.fields
     .filter(({ name }) => current.some((release) => !hasField(release, name)))
     .map(({ name }) => `field ${name}`);
   const changed = current.findLast(({ code: { fingerprint } }) =>
     late.some((part) => part in fingerprint && fingerprint[part] !== now.model.code.fingerprint[part]),
   );
-  return changed && { from: changed.code.id };
+  return changed && { from: changed.release.id };
 }
 
 export const hasField = ({ fields }: LockedClass, name: string): boolean =>

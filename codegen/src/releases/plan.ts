@@ -1,139 +1,179 @@
 /**
  * # Releases
  *
- * A release keeps the code of a machine, so that later builds can run the entries that it has accepted. The
- * version of a machine counts only its migrations: a release that changes code alone keeps it.
+ * An application is the machines of one project. A release keeps the code of all of them under one number, so that
+ * later builds can run the entries that it has accepted. The version of a class counts only its own migrations: a
+ * release that changes code alone keeps it.
  *
- * - `plan.ts` places a class after its releases: its number and its ID. `migrations.ts` decides its version.
+ * - `plan.ts` places the application after its releases: its number and its ID. `migrations.ts` decides versions.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
  * - `links.ts` records the operations that a class calls with `ref`.
  * - `services.ts` records and checks the service methods that the releases of workflows call.
- * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
- * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
- * - `shared-modules.ts` stores the packages of all releases once. `sealed-file.ts` protects both from edits.
+ * - `location.ts` finds the folder of releases, `folder.ts` reads it, and `keep.ts` writes and prunes it.
+ * - `drafts.ts` keeps unreleased code. `stored-text.ts` is the format of the files of both.
  * - `retired.ts` lists the releases that were deleted on purpose.
  */
 import { BUNDLE_PART, type Migration, operationText } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, relative, resolve } from 'pathe';
 import { digest } from '../digest.js';
-import { type ImportExtension, kebabCase } from '../emit/imports.js';
-import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';
-import type { NamedClass } from '../model.js';
-import { findNearest } from '../project.js';
-import { listStoredEnums } from './enums.js';
-import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
 import {
-  getNextNumber,
-  readDraft,
-  readReleases,
-  type ReleaseFile,
-  sortReleases,
-  toReleaseFile,
-} from './release-file.js';
-import { readRetired } from './retired.js';
+  getApplicationId,
+  getClassKey,
+  type Lock,
+  type LockedClass,
+  type LockedMachine,
+  type LockedMigration,
+  matchClasses,
+} from '../lock/lock.js';
+import type { NamedClass } from '../model.js';
+import { findNearest, type GeneratedFile } from '../project.js';
+import { readDraft } from './drafts.js';
+import { listStoredEnums } from './enums.js';
+import type { ReleasedClass, ReleaseFolder } from './folder.js';
+import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
 import { listCalledServices } from './services.js';
 
 const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
 
-export interface BuildOptions {
+export interface PlanOptions {
   /** The directory of the lock. */
   readonly root: string;
-  readonly tsconfig: string | undefined;
-  /** For the imports of shared modules. */
-  readonly importExtension: ImportExtension;
-  /** The entry of the class in the lock: the code that was generated last. */
-  readonly previous: LockedMachine | undefined;
+  /** Describes the code that was generated last. */
+  readonly lock: Lock;
   /** All service classes of the project. */
   readonly services: readonly LockedClass[];
   /** See `GenerateOptions`. */
   readonly resetsLock: boolean;
   readonly repairsMigration: boolean;
-  readonly omitsBundlePart: boolean;
 }
 
-/** A machine as its sources define it now, with its releases. */
-export interface Build
-  extends
-    Omit<CurrentMachine, 'code'>,
-    LockedMachine,
-    Pick<BuildOptions, 'importExtension' | 'root' | 'tsconfig'> {
-  /** The directory of its releases, which need not exist. */
-  readonly directory: string;
-  /** The oldest first. */
-  readonly releases: readonly ReleaseFile[];
-  /** The code that was generated last, if it is not a release. Its data may exist in development. */
+/** The machines of a project as their sources define them now, with their releases. */
+export interface Application {
+  /** See `Code`. */
+  readonly name: string;
+  readonly id: string;
+  /** The number that its release has, or will get. */
+  readonly number: number;
+  /** Whether the last release has exactly this code. In production, a node refuses any other build. */
+  readonly isReleased: boolean;
+  /** The directory of the lock. */
+  readonly root: string;
+  /** The absolute path of its generated file. */
+  readonly path: string;
+  readonly folder: ReleaseFolder;
+  /** At least one. */
+  readonly builds: readonly Build[];
+}
+
+/** A machine as its sources define it now, with its past. */
+export interface Build extends Omit<CurrentMachine, 'code'>, LockedMachine, Pick<PlanOptions, 'root'> {
+  /** See `ReleaseFolder.listHistory`. */
+  readonly releases: readonly ReleasedClass[];
+  /** The class as it was generated last, if no release has it. Its data may exist in development. */
   readonly draft: LockedMachine | undefined;
+  /** The ID of the application that was generated last. */
+  readonly draftId: string;
   /** Whether the class migrates the state of {@link draft}, whose code is not on this computer. */
   readonly lacksDraft: boolean;
 }
 
-/** @throws Error If a release was edited. */
-export function planBuild(
-  now: CurrentMachine,
-  {
-    importExtension,
-    omitsBundlePart,
-    previous,
-    repairsMigration,
-    resetsLock,
-    root,
-    services,
-    tsconfig,
-  }: BuildOptions,
-): Build {
-  const usual = `${dirname(now.model.sourcePath)}/releases/${kebabCase(now.name)}`;
-  const directory = [usual, resolve(root, previous?.code.releases ?? usual)].find(existsSync) ?? usual;
-  let releases = readReleases(directory);
-  const isDiscarded = readRetired(directory).some(
-    ({ id, number }) => id === previous?.code.id && number === previous.code.release,
-  );
-  const draft =
-    resetsLock || isDiscarded || releases.some(({ code }) => code.id === previous?.code.id)
-      ? undefined
-      : previous;
+interface Past extends Pick<Build, 'draftId' | 'releases'> {
+  /** See `LockedCode.key`; `undefined` for a fixture. */
+  readonly key: string | undefined;
+}
+
+/** Also returns the files of a draft that has become a release. */
+export function planApplication(
+  machines: readonly CurrentMachine[],
+  { folder, path }: Pick<Application, 'folder' | 'path'>,
+  options: PlanOptions,
+): { readonly application: Application; readonly files: readonly GeneratedFile[] } {
+  const { lock, root } = options;
+  const draftId = getApplicationId(lock.classes);
+  const resetsLock = options.resetsLock || folder.retired.some(({ id }) => id === draftId);
+  const keys = assignKeys(machines, folder);
+  const planBuilds = (): readonly Build[] =>
+    machines.map((now) => {
+      const key = keys.get(now)!;
+      return planBuild(now, { draftId, key, releases: folder.listHistory(key) }, { ...options, resetsLock });
+    });
+  const first = planBuilds();
   // A migration starts at a release, so in development the draft becomes one.
-  const needsDraft =
-    draft !== undefined && findStep(draft, now) !== undefined && !hasSameState(draft, releases.at(-1));
-  const kept = needsDraft ? readDraft(root, draft.code.id) : undefined;
-  if (kept)
-    releases = sortReleases([
-      ...releases,
-      toReleaseFile(kept, directory, getNextNumber(releases, directory)),
-    ]);
+  const draft = first.some(({ lacksDraft }) => lacksDraft) ? readDraft(root, draftId) : undefined;
+  const files = draft
+    ? folder.add({ ...draft, manifest: { ...draft.manifest, number: folder.nextNumber } })
+    : [];
+  const builds = draft ? planBuilds() : first;
+  const id = getApplicationId(builds);
+  const last = folder.releases.at(-1);
+  // If two branches have used the last number, the current code needs a number that follows both.
+  const isReleased = last?.id === id && folder.releases.at(-2)?.number !== last.number;
+  const name = lock.application?.name ?? last?.application ?? readPackageName(root) ?? 'application';
+  const number = isReleased ? last.number : folder.nextNumber;
+  return { application: { name, id, number, isReleased, root, path, folder, builds }, files };
+}
+
+/** Plans a class that belongs to no application: see `GenerateOptions.omitsBundlePart`. */
+export function planFixture(now: CurrentMachine, options: PlanOptions): Build {
+  return planBuild(now, { draftId: '', key: undefined, releases: [] }, options);
+}
+
+/** A class that the lock lacks continues a released one that it matches, because a group may still have its data. */
+function assignKeys(machines: readonly CurrentMachine[], folder: ReleaseFolder): ReadonlyMap<object, string> {
+  const keys = new Map<object, string>();
+  const taken = new Set<string>();
+  const assign = (now: LockedClass, wanted: string): void => {
+    const key = taken.has(wanted) ? `${now.name} ${digest(now.source, [...taken])}` : wanted;
+    taken.add(key);
+    keys.set(now, key);
+  };
+  for (const now of machines) if (now.previous) assign(now, getClassKey(now.previous));
+  const added = machines.filter(({ previous }) => !previous);
+  if (added.length === 0) return keys;
+  const released = new Set(folder.releases.flatMap(({ descriptions }) => Object.keys(descriptions)));
+  const free = [...released]
+    .filter((key) => !taken.has(key))
+    .flatMap((key) => folder.listHistory(key).slice(-1));
+  const pairs = matchClasses(free, added, () => true);
+  for (const { before, now } of pairs) if (before && now) assign(now, getClassKey(before));
+  for (const { before, now } of pairs) if (!before && now) assign(now, now.name);
+  return keys;
+}
+
+function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, options: PlanOptions): Build {
+  const { repairsMigration, resetsLock, root, services } = options;
+  const { previous } = now;
+  const draft =
+    resetsLock || releases.some(({ code }) => code.id === previous?.code.id) ? undefined : previous;
   const last = releases.at(-1);
+  const lacksDraft = draft !== undefined && findStep(draft, now) !== undefined && !hasSameState(draft, last);
   const signatures = now.operations.map((operation) => operationText(operation, now.types));
   const queries = digest(now.model.code.queries, signatures.toSorted());
-  const hasLastId = (part: string | undefined): boolean =>
-    last !== undefined && identify(now, last.code.migrations ?? [], part).id === last.code.id;
-  const bundle = omitsBundlePart ? undefined : digest(queries, describeOperations(now), describeState(now));
-  const migrations = planMigrations(now, releases, { isReleased: hasLastId(bundle), repairsMigration });
+  const bundle = key === undefined ? undefined : digest(queries, describeOperations(now), describeState(now));
+  const isReleased =
+    last !== undefined && identify(now, last.code.migrations ?? [], bundle).id === last.code.id;
+  const migrations = planMigrations(now, releases, { isReleased, repairsMigration });
   const { fingerprint, id, version } = identify(now, migrations, bundle);
   const enums = listStoredEnums(now.model);
   const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
+    ...(key !== undefined && key !== now.name && { key }),
     id,
-    release: last?.code.id === id ? last.number : getNextNumber(releases, directory),
     fingerprint,
     ...(version > 1 && { migrations }),
     queries,
     defers: now.model.code.defers,
     ...(called.length > 0 && { services: called }),
     ...(enums && { enums }),
-    ...(last && { releases: relative(root, directory) }),
   };
-  return {
-    ...now,
-    version,
-    code,
-    root,
-    tsconfig,
-    importExtension,
-    directory,
-    releases,
-    draft: kept ? undefined : draft,
-    lacksDraft: needsDraft && !kept,
-  };
+  return { ...now, version, code, root, releases, draft, draftId, lacksDraft };
+}
+
+function readPackageName(root: string): string | undefined {
+  const path = `${root}/package.json`;
+  // Trimming also removes a byte order mark.
+  const text = existsSync(path) ? readFileSync(path, 'utf8').trim() : '{}';
+  return (JSON.parse(text) as { name?: string }).name;
 }
 
 function identify(now: CurrentMachine, migrations: readonly LockedMigration[], bundle: string | undefined) {
@@ -173,25 +213,13 @@ export function isBuiltIn({ sourcePath }: NamedClass): boolean {
   return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
 }
 
-/** Whether the unreleased code of a machine runs from a bundle. */
-export function hasDraft({ code, model }: Build): boolean {
-  return BUNDLE_PART in code.fingerprint && !isBuiltIn(model);
-}
-
-/** Whether the last release has all code of a machine. In production, a node refuses any other build. */
-export function isReleased({ code, releases }: Build): boolean {
-  return releases.at(-1)?.code.id === code.id;
-}
-
 /** Returns the migrations from a version to that of a build; `undefined` if a release on the way is missing. */
 export function listSteps(version: number, build: Build): readonly Migration[] | undefined {
   const steps = build.code.migrations?.slice(version - 1) ?? [];
   return steps.every(({ from }) => findRelease(build, from)) ? steps : undefined;
 }
 
-export function findRelease(
-  { releases }: Pick<Build, 'releases'>,
-  id: string | undefined,
-): ReleaseFile | undefined {
-  return releases.findLast(({ code }) => code.id === id);
+/** @param id The ID of a release of the application. */
+export function findRelease({ releases }: Build, id: string): ReleasedClass | undefined {
+  return releases.findLast(({ release }) => release.id === id);
 }

@@ -15,7 +15,7 @@ export interface ReleaseName {
   readonly id: string;
 }
 
-/** @param directory The releases of one machine. */
+/** @param directory The folder of releases. */
 export function readRetired(directory: string): readonly ReleaseName[] {
   const lines = readList(directory).matchAll(/^(\d+)-([\da-f]+) /gm);
   return Array.from(lines, ([, number, id]) => ({ number: Number(number), id: id! }));

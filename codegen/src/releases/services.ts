@@ -23,12 +23,12 @@ import {
 import type { ServiceUse } from '../model.js';
 import type { Finding } from '../problem.js';
 import { findCallChange } from './losses.js';
-import type { ReleaseFile } from './release-file.js';
+import { listDistinct, type ReleasedClass } from './folder.js';
 
 /** A service whose file this run has not read is only known from the lock, and has no positions. */
 export type KnownService = LockedClass & Partial<Pick<CurrentClass, 'model' | 'positions'>>;
 
-type Caller = LockedMachine & Pick<CurrentClass, 'model'> & { readonly releases: readonly ReleaseFile[] };
+type Caller = LockedMachine & Pick<CurrentClass, 'model'> & { readonly releases: readonly ReleasedClass[] };
 
 /** @param root The directory of the lock. */
 export function listCalledServices(
@@ -110,9 +110,9 @@ function listStepNames({ methods, registrations }: CalledService): readonly stri
 }
 
 function listKeptCalls({ releases }: Caller) {
-  return releases
-    .filter(({ isPruned }) => !isPruned)
-    .flatMap(({ code, number }) => (code.services ?? []).map((called) => ({ called, release: number })));
+  return listDistinct(releases).flatMap(({ code, release }) =>
+    (code.services ?? []).map((called) => ({ called, release: release.number })),
+  );
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   type GenerateOptions,
   type GenerateResult,
   type Generator,
-  keepDrafts,
+  keepDraft,
   type ServedClass,
   staleFiles,
   writeFiles,
@@ -35,7 +35,7 @@ import {
   UsageError,
 } from './command.js';
 
-export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
+export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated. The machines in decoraft.lock.json are always included.`;
 
 export interface SourceFlags {
   readonly out?: string;
@@ -137,9 +137,12 @@ export function toGenerateOptions(
 export function write(result: GenerateResult, terminal: Terminal): ExitCode {
   if (reportProblems(result, terminal)) return EXIT.failed;
   const written = writeFiles(result);
-  const errors = keepDrafts(result.builds);
-  for (const error of errors) terminal.printError(`error: ${error}`);
-  if (errors.length > 0) return EXIT.failed;
+  try {
+    keepDraft(result.application);
+  } catch (thrown) {
+    terminal.printError(`error: ${getErrorMessage(thrown)}`);
+    return EXIT.failed;
+  }
   reportWritten(result, written, terminal);
   return EXIT.done;
 }

@@ -1,7 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { cpSync } from 'node:fs';
+import { cpSync, renameSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { reseal } from '../../../codegen/dist/releases/sealed-file.js';
 import { Workspace } from './command.js';
 
 const SOURCE = 'till.machine.ts';
@@ -27,14 +26,18 @@ class Repository extends Workspace {
     return this;
   }
 
-  /** Makes the class import a file that is large enough to become a shared module. */
+  /** Makes the class import another file. */
   useFees(factor: number): this {
-    const fees = Array.from({ length: 60 }, (_, at) => at * factor);
-    this.write('fees.ts', `export const FEES = [\n${fees.join(',\n')}\n];`);
-    return this.edit('+= 10', '+= FEES[10]!').edit(
+    this.write('fees.ts', `export const FEE = ${factor};`);
+    return this.edit('+= 10', '+= FEE').edit(
       "'decoraft';\n",
-      "'decoraft'; import { FEES } from './fees.js';\n",
+      "'decoraft'; import { FEE } from './fees.js';\n",
     );
+  }
+
+  addClass(name: string): this {
+    this.write(`${name.toLowerCase()}.machine.ts`, TILL.replace('Till', name));
+    return this;
   }
 
   renameField(name: string): this {
@@ -50,9 +53,7 @@ class Repository extends Workspace {
     this.remove('.decoraft');
     this.git('add', '.');
     this.git('commit', '--allow-empty', '--message', args.join(' '));
-    return /id: '(\w+)'/
-      .exec(this.read(`generated/${this.list('generated').find((name) => name.endsWith('.operations.ts'))}`))!
-      .at(1)!;
+    return /id: '(\w+)'/.exec(this.read('generated/application.release.ts'))!.at(1)!;
   }
 
   /** Runs a command that must fail, and returns its errors. */
@@ -72,16 +73,15 @@ class Repository extends Workspace {
     ours();
     const own = await this.commit('release');
     expect(() => this.git('merge', 'feature')).toThrow('git');
-    this.git('checkout', '--ours', 'decoraft.lock.json');
     return [own, other];
   }
 
   get modules(): readonly string[] {
-    return this.list('releases/_modules').filter((name) => name.endsWith('.ts'));
+    return this.list('releases/parts').filter((name) => name.startsWith('fees'));
   }
 
   get ids(): readonly string[] {
-    return this.list('releases/till')
+    return this.list('releases')
       .filter((name) => name.endsWith('.ts'))
       .map((name) => name.split(/[-.]/).at(1)!);
   }
@@ -91,15 +91,15 @@ describe('decoraft release', () => {
   test('--check refuses stale files, unreleased changes and additions, and edited releases', async () => {
     const project = new Repository();
     await project.commit('generate');
-    expect(await project.refuse('release', '--check')).toContain('Till has no release');
+    expect(await project.refuse('release', '--check')).toContain('The application has no release');
     const first = await project.commit('release');
     project.edit('@cmd sell', '@cmd tip(): void { this.sales += 30; } @cmd sell');
     expect(await project.refuse('release', '--check')).toContain('till.operations.ts');
     await project.commit('generate');
-    expect(await project.refuse('release', '--check')).toContain('unreleased changes (additions');
+    expect(await project.refuse('release', '--check')).toContain('Till has additions');
     await project.edit('10', '11').commit('generate');
-    expect(await project.refuse('release', '--check')).toContain('unreleased changes (command sell)');
-    project.edit('+= 10', '+= 11', `releases/till/0001-${first}.release.ts`);
+    expect(await project.refuse('release', '--check')).toContain('Till changes command sell');
+    project.edit('Till', 'Shop', `releases/0001-${first}.release.ts`);
     expect(await project.refuse('release', '--check')).toContain('release-edited');
   });
 
@@ -109,7 +109,7 @@ describe('decoraft release', () => {
     project.edit('import { cmd,', "import { UNIT } from './unit.js'; import { qry, cmd,");
     project.edit('@cmd sell', "@qry({ roles: ['clerk'] }) unit(): string { return UNIT; } @cmd sell");
     const first = await project.commit('release');
-    const path = `releases/till/0001-${first}.release.ts`;
+    const path = `releases/0001-${first}.release.ts`;
     const text = project.read(path);
     expect((await project.edit('export', '\nexport').run('release')).output).toContain('1 is up to date');
     const second = await project.edit('clerk', 'owner').commit('release');
@@ -130,7 +130,8 @@ describe('decoraft release', () => {
         '--from',
         { ID: deployed, revision: 'HEAD~', directory: copy.root }[kind],
       );
-      expect(project.ids).toEqual([deployed, next]);
+      // Both have run as release 1, so the current code gets a number that follows them.
+      expect(project.ids).toEqual([...[deployed, next].toSorted(), next]);
     },
   );
 
@@ -150,7 +151,7 @@ describe('decoraft release', () => {
     expect(modules).toHaveLength(1);
     project.git('revert', '--no-edit', 'HEAD');
     expect(await project.refuse('release', '--check')).toMatch(
-      /release 2 was deleted.*`npx decoraft release`/,
+      /Release 2 was deleted.*`npx decoraft release`/,
     );
 
     const clone = new Workspace();
@@ -163,7 +164,7 @@ describe('decoraft release', () => {
 
     await project.commit('release');
     expect([project.ids, project.modules]).toEqual([[first, second, first], modules]);
-    expect(project.has(`releases/till/0003-${first}.release.ts`)).toBe(true);
+    expect(project.has(`releases/0003-${first}.release.ts`)).toBe(true);
     expect(await project.run('release', '--check')).toMatchObject({ code: 0, errors: '' });
   });
 
@@ -176,40 +177,54 @@ describe('decoraft release', () => {
     project.git('checkout', 'main');
     expect(await project.run('release', '--check')).toMatchObject({ code: 0, errors: '' });
     project.git('merge', '--no-ff', '--no-edit', 'feature');
-    expect(await project.refuse('release', '--check')).toContain('release 2 was deleted');
+    expect(await project.refuse('release', '--check')).toContain('Release 2 was deleted');
   });
 
   test('--discard deletes a reverted migration for good, and its number stays taken', async () => {
     const project = new Repository();
     const first = await project.commit('release');
     await project.renameField('sales').commit('release');
-    const refused = await project.run('release', '--discard', `releases/till/0001-${first}.release.ts`);
-    expect(refused.errors).toContain('release 2 of Till needs release 1');
+    const refused = await project.run('release', '--discard', `releases/0001-${first}.release.ts`);
+    expect(refused.errors).toContain('release 2 needs release 1 for a migration of Till');
     project.git('revert', '--no-edit', 'HEAD');
     const remedy = /migration-undone[^]*?`npx decoraft (.*?)`/.exec(await project.refuse('release'))!.at(1);
     await project.commit(...remedy!.split(' '));
     expect(project.ids).toEqual([first]);
-    expect((await project.edit('10', '11').run('release')).output).toMatch(/^Till: release 3 changes/);
+    expect((await project.edit('10', '11').run('release')).output).toMatch(/^Release 3: /);
   });
 
-  test('accepts a deleted class, with or without its releases', async () => {
-    const project = new Repository();
-    project.write('safe.machine.ts', TILL.replace('Till', 'Safe'));
-    await project.useFees(1).commit('release');
+  test('names a deleted class, and protects its data if it returns', async () => {
+    const project = new Repository().addClass('Safe');
+    await project.commit('release');
     project.remove(SOURCE);
-    await project.commit('release');
+    expect((await project.run('release')).output).toMatch(/^Release 2: .*\n +Till is removed\nCommit/);
     expect(project.read('decoraft.lock.json') + project.list('generated').join()).not.toMatch(/till/i);
-    expect(project.modules).toHaveLength(1);
-    project.remove('releases/till');
-    await project.commit('release');
-    expect([project.has('releases/till'), project.modules]).toEqual([false, []]);
 
     project.write(SOURCE, TILL.replaceAll('sales', 'coins'));
-    const { output } = await project.run('release', '--discard', 'releases/till');
-    expect(output).toContain('Till: release 2 is the first');
+    expect(await project.refuse('release')).toContain('field-dropped');
+    expect((await project.run('release', '--discard', 'releases')).output).toContain('Release 3: ');
   });
 
-  test('keeps a shared module while a release of any branch imports it', { tags: 'long' }, async () => {
+  test('releases the whole application, also if the globs match only a part', async () => {
+    const project = new Repository().addClass('Safe');
+    await project.commit('release');
+    const { output } = await project.edit('10', '11').run('release', 'safe.machine.ts');
+    expect(output).toMatch(/^Release 2: .*\n +Till changes command sell\nCommit/);
+    expect(await project.run('release', '--check')).toMatchObject({ code: 0, errors: '' });
+  });
+
+  test('keeps its folder when a class is added above it, and finds it after a move without a lock', async () => {
+    const project = new Workspace({ [`shop/${SOURCE}`]: TILL });
+    await project.run('release');
+    project.write('safe.machine.ts', TILL.replace('Till', 'Safe'));
+    expect((await project.run('release')).output).toContain('Release 2: shop/releases/');
+    renameSync(`${project.root}/shop/releases`, `${project.root}/releases`);
+    project.remove('decoraft.lock.json');
+    expect((await project.run('release')).output).toContain('Release 2 is up to date');
+    expect(project.has('shop/generated/application.release.ts')).toBe(false);
+  });
+
+  test('keeps a module while a release of any branch needs it', { tags: 'long' }, async () => {
     const project = new Repository();
     const first = await project.useFees(1).commit('release');
     project.git('checkout', '-b', 'feature');
@@ -221,26 +236,45 @@ describe('decoraft release', () => {
     await project.commit('release', '--prune', 'HEAD');
     expect([both.length, project.modules.length]).toEqual([2, 1]);
     project.git('merge', '--no-edit', '--strategy-option=ours', '--strategy-option=no-renames', 'feature');
-    expect(await project.refuse('release', '--check')).toContain('is missing, but a release imports it');
+    expect(await project.refuse('release', '--check')).toContain('is missing, but a release needs it');
     await project.commit('release');
     expect(project.ids).not.toContain(first);
     await project.commit('release', '--from', first);
     expect([project.ids[0], project.modules]).toEqual([first, both]);
   });
 
-  test(
-    'adapts the imports of shared modules to the compiler, and refuses an edited module',
-    { tags: 'long' },
-    async () => {
+  test.each(['merge', 'diff3'])(
+    'resolves the conflicts of two branches that add classes, in the style %s',
+    async (style) => {
       const project = new Repository();
-      const first = await project.useFees(1).commit('release');
-      project.edit('"compilerOptions":{', '$&"allowImportingTsExtensions":true,', 'tsconfig.json');
+      project.git('config', 'merge.conflictStyle', style);
+      await project.merge(
+        () => project.addClass('Safe'),
+        () => project.addClass('Scale').edit('Till', 'Shop'),
+      );
+      expect(project.read('decoraft.lock.json')).toContain('<<<<<<<');
       await project.commit('release');
-      expect(project.read(`releases/till/0001-${first}.release.ts`)).toContain(project.modules[0]);
-      project.edit('59', '58', `releases/_modules/${project.modules[0]}`);
-      expect(await project.refuse('release', '--check')).toMatch(/release-edited[^]*_modules/);
+      expect(project.read('generated/operations.ts').match(/\w+(?=\.operations)/g)).toEqual([
+        'safe',
+        'scale',
+        'shop',
+      ]);
+      expect(project.read('generated/shop.operations.ts')).toContain("getFacts('Till'");
+      expect(() => project.git('grep', '<<<<<<<')).toThrow('git');
     },
   );
+
+  test('merges a migration of one class with an edit of another, without a conflict in the lock', async () => {
+    const project = new Repository().addClass('Safe');
+    await project.merge(
+      () => project.renameField('sales'),
+      () => project.edit('10', '11', 'safe.machine.ts'),
+    );
+    expect(project.read('decoraft.lock.json')).not.toContain('<<<<<<<');
+    await project.commit('release');
+    expect(project.read('generated/till.table.ts')).toContain('version 2');
+    expect(project.read('generated/safe.table.ts')).not.toContain('version');
+  });
 
   test('keeps the code of two branches', async () => {
     const project = new Repository();
@@ -259,7 +293,7 @@ describe('decoraft release', () => {
       () => project.renameField('refunds'),
     );
     expect(await project.refuse('release')).toMatch(/release-conflict[^]*--discard/);
-    await project.commit('release', '--discard', `releases/till/0002-${theirs}.release.ts`);
+    await project.commit('release', '--discard', `releases/0002-${theirs}.release.ts`);
     expect(project.read('generated/till.table.ts')).toContain('version 3');
     expect(project.ids).not.toContain(theirs);
   });
@@ -279,12 +313,12 @@ describe('decoraft release', () => {
 
   test('follows a class that is renamed, and then moved', async () => {
     const project = new Repository();
-    const first = await project.commit('release');
+    await project.commit('release');
     await project.edit('Till', 'Shop').commit('release');
     project.write(`shop/${SOURCE}`, project.read(SOURCE));
     project.remove(SOURCE);
-    await project.run('release');
-    expect(project.read('shop/generated/shop.operations.ts')).toContain(`../../releases/till/0001-${first}`);
+    expect((await project.run('release')).output).toContain('Release 2 is up to date');
+    expect(project.read('shop/generated/shop.operations.ts')).toContain("getFacts('Till'");
   });
 
   test.each([
@@ -310,8 +344,7 @@ describe('decoraft release', () => {
         'tsconfig.json': JSON.stringify({ compilerOptions }),
         'src/node_modules/fee/package.json': '{ "main": "index.js" }',
         'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
-        'src/node_modules/fee/index.js':
-          "exports.fee = () => require('node:util').format('%d', 1);" + '\nexports.fee();'.repeat(60),
+        'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
         [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
         import { fee } from 'fee';
         import { z } from 'zod';
@@ -330,21 +363,15 @@ describe('decoraft release', () => {
       project.write('src/node_modules/fee/index.js', "exports.fee = () => '2';");
       expect(await project.run('release')).toMatchObject({
         errors: '',
-        output: expect.stringContaining('Till: release 2 changes command sell'),
+        output: expect.stringContaining('Till changes command sell'),
       });
       const node = (...args: readonly string[]): string =>
         spawnSync(process.execPath, args, { cwd: project.root, encoding: 'utf8' }).output.join('');
       expect(node('node_modules/typescript-7/bin/tsc')).toBe('');
-      const calls = ['till', 'bank'].flatMap((folder) =>
-        project
-          .list(`src/releases/${folder}`)
-          .filter((name) => name.endsWith(js))
-          .map(
-            (name) =>
-              `console.log(new (require('./src/releases/${folder}/${name}').default.load())().sell?.('tea'));`,
-          ),
-      );
-      expect(node('--no-warnings', '--eval', calls.join(''))).toBe('Sale,tea,1\nSale,tea,2\nundefined\n');
+      const script = `const { Till } = require('./src/generated/operations.${js}');
+        const { loadRelease, testMachine } = require('decoraft/testing');
+        for (const number of [1, 2]) console.log(testMachine(new (loadRelease(Till, number))()).sell('tea'));`;
+      expect(node('--no-warnings', '--eval', script)).toBe('Sale,tea,1\nSale,tea,2\n');
     },
   );
 });
@@ -355,24 +382,5 @@ test('names the run of a workflow that was edited', { tags: 'long' }, async () =
   const project = new Workspace({ 'nap.machine.ts': source }).install();
   await project.run('release');
   project.write('nap.machine.ts', source.replace('(1)', '(2)'));
-  expect((await project.run('release')).output).toContain('release 2 changes workflow run');
+  expect((await project.run('release')).output).toContain('Nap changes workflow run');
 });
-
-test.for([
-  ['@derived', 'import { cmd,', 'import { cmd, derived,'],
-  ['snapshot()', '"sales":', '"snapshot()":'],
-  ['the globals of the process', '  realm: { version: 1 },', ''],
-] as const)(
-  'a release with %s is refused, and the printed command replaces it',
-  { tags: 'slow' },
-  async ([, now, old]) => {
-    const repository = new Repository();
-    const id = await repository.commit('release');
-    const path = `releases/till/0001-${id}.release.ts`;
-    repository.write(path, reseal(repository.read(path).replace(now, old)));
-    const { errors } = await repository.run('release');
-    expect(errors).toContain('release-outdated');
-    const [command] = /npx decoraft release --discard [^`]+/.exec(errors)!;
-    expect(await repository.runPrinted(command)).toMatchObject({ code: 0, errors: '' });
-  },
-);

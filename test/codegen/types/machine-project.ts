@@ -1,4 +1,4 @@
-import { generate, type GenerateResult, keepDrafts, writeFiles } from '@decoraft/codegen';
+import { generate, type GenerateResult, keepDraft, writeFiles } from '@decoraft/codegen';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
@@ -25,7 +25,7 @@ export class MachineProject {
     writeFileSync(join(this.directory, 'keeper.machine.ts'), IMPORTS + source);
     const result = generate({ cwd: this.directory, lockPath: join(this.directory, 'decoraft.lock.json') });
     writeFiles(result);
-    if (result.problems.length === 0) keepDrafts(result.builds);
+    if (result.problems.length === 0) keepDraft(result.application);
     return result;
   }
 

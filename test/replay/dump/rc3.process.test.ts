@@ -33,6 +33,14 @@ it('a project of rc.3 is released again, and imports its dump into an empty clus
   const address = (await freePeers(['a']))['a']!;
   vi.stubEnv('DECORAFT_SECRET', secret).stubEnv('DECORAFT_ADDRESSES', address);
   vi.stubEnv('DECORAFT_ID', 'a').stubEnv('DECORAFT_PEERS', `a=${address}`);
+  const { errors } = await workspace.run('release');
+  expect(errors).toMatch(
+    /release-outdated[^]*delete src\/releases and decoraft.lock.json, remove the migrations/,
+  );
+  workspace.remove('src/releases');
+  workspace.remove('decoraft.lock.json');
+  const migration = /^import type.*|override migrate[^]*?\n {2}\}/gm;
+  workspace.write('src/shop.machine.ts', workspace.read('src/shop.machine.ts').replaceAll(migration, ''));
   expect(await workspace.run('release')).toMatchObject({ code: 0, errors: '' });
 
   const node = new Running(workspace.root, ['--import', 'tsx', 'src/node.ts']);

@@ -61,7 +61,10 @@ for (const type of [InCents, Repaired])
   defineMigration(define(type, 'cents'), OnDisk, { renamed: { prices: 'cents' } });
 const repaired = getDefinition(Repaired);
 defineOperations(Repaired, repaired.table, {
-  releases: [...repaired.releases!, { id: 'InCents', load: () => InCents }],
+  releases: [
+    ...repaired.releases!,
+    { id: 'InCents', number: getDefinition(InCents).table.code!.release, load: () => InCents },
+  ],
 });
 
 type Any = Indexed & InCents;

@@ -1,11 +1,8 @@
-import * as decoraft from 'decoraft';
-import * as forGeneratedCode from 'decoraft/generated/server';
 import { cmd, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { machineId } from 'decoraft/internal/protocol';
-import { simulate } from 'decoraft/testing';
+import { loadRelease, simulate } from 'decoraft/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { OWN_MODULES } from '../../../packages/decoraft/src/project/drafts.js';
 import { CentAccount } from '../entities/cent-account.js';
 import { EntityLog } from '../entities/entity-log.js';
 import { Account } from '../entities/generated/operations.js';
@@ -14,7 +11,6 @@ import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { call } from '../../rigs/swarm/feature.js';
 import { LedgerClient } from './rolling-upgrade/v2/generated/ledger.client.js';
 import { Ledger } from './rolling-upgrade/v2/generated/operations.js';
-import firstLedger from './rolling-upgrade/v2/releases/ledger/0001-8eb5f8fff950.release.js';
 
 class DoublingAccount extends Account {
   @cmd override deposit(amount: number): void {
@@ -152,7 +148,7 @@ describe('three nodes', () => {
 it('a simulation rehearses the deployment that follows a release file', { tags: 'slow' }, async () => {
   const versions = new Set<number | undefined>();
   await simulate({
-    machines: { ledger: () => new (firstLedger.load())() },
+    machines: { ledger: () => new (loadRelease(Ledger, 1))() },
     deployments: [{ machines: { ledger: () => new Ledger() } }],
     workload: async ({ client, name }) => void (await new LedgerClient(client, 'ledger').add(name, 1)),
     checks: [() => ({ stepped: ({ raft }) => void versions.add(raft.versions['ledger']) })],
@@ -161,9 +157,4 @@ it('a simulation rehearses the deployment that follows a release file', { tags: 
     durationMs: 1_000,
   });
   expect([...versions]).toEqual([undefined, 1, 2]);
-});
-
-it('a draft can import exactly the exports of decoraft', () => {
-  expect(OWN_MODULES.get('decoraft')).toStrictEqual({ ...decoraft });
-  expect(OWN_MODULES.get('decoraft/generated/server')).toStrictEqual({ ...forGeneratedCode });
 });

@@ -39,7 +39,7 @@ defineOperations(TippedTill, WITH_TIPS, {
     release: 2,
     fingerprint: { ...getDefinition(Till).table.code!.fingerprint, 'command tip': 'new' },
   },
-  releases: [{ id: Till.name, load: () => Till }],
+  releases: [{ id: Till.name, number: 1, load: () => Till }],
 });
 
 /** Another release 2, which also changes a command. */

@@ -107,9 +107,7 @@ it(
     // Each of the two runs has charged once.
     expect(await deploy('second')).toContain('typo completed 2\nloop completed 2');
 
-    project.remove(
-      `releases/trip/${readdirSync(project.path('releases/trip')).find((name) => name.endsWith('.ts'))}`,
-    );
+    project.remove(`releases/${readdirSync(project.path('releases')).find((name) => name.endsWith('.ts'))}`);
     project.replace(FILE, 'second', 'third');
     const refusal = /has runs that began with release 1, which this build lacks; run `npx decoraft (.+?)`/;
     const output = await deploy('third');

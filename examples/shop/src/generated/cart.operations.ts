@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Cart as Source } from '../cart.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './cart.table.js';
 
 export const Cart: typeof Source = defineOperations(Source, TABLE, {
@@ -13,9 +14,8 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
       CartItem: '{ show: string; seat: string; cents: number; expiresMs: number }',
     },
   },
-  code: {
+  ...application.getFacts('Cart', {
     id: '1e57a972b699',
-    release: 1,
     fingerprint: {
       access: 'ab84194aa127',
       'command add': 'e6c0b3d73d8c',
@@ -24,7 +24,7 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
       hooks: '46e81a0da131',
       bundle: '7da295243105',
     },
-  },
+  }),
   sources: {
     '../cart.machine.ts': 'e5a737f3',
   },

@@ -2,12 +2,12 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Checkout as Source } from '../checkout.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
-  code: {
+  ...application.getFacts('Checkout', {
     id: '7241a8013e0f',
-    release: 1,
     fingerprint: {
       access: '9090ece07f0e',
       'command $advance': '33ea8a78f520',
@@ -24,7 +24,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'index byState': '682b3399e612',
       bundle: '630d82e1b211',
     },
-  },
+  }),
   sources: {
     '../checkout.machine.ts': 'c813cba0',
   },

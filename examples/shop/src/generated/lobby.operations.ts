@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Lobby as Source } from '../lobby.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './lobby.table.js';
 
 export const Lobby: typeof Source = defineOperations(Source, TABLE, {
@@ -11,9 +12,8 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       visitors: 'Map<number, string>',
     },
   },
-  code: {
+  ...application.getFacts('Lobby', {
     id: 'c8ab9587ab23',
-    release: 1,
     fingerprint: {
       access: 'a0299de8af90',
       'command join': 'c91c8ebc7f8d',
@@ -23,7 +23,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'fe278a1f2530',
       bundle: '7d12c775656e',
     },
-  },
+  }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
     '../lobby.machine.ts': 'd28ea7cc',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Order as Source } from '../order.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './order.table.js';
 
 export const Order: typeof Source = defineOperations(Source, TABLE, {
@@ -14,9 +15,8 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       OrderStatus: "'pending' | 'paid' | 'declined'",
     },
   },
-  code: {
+  ...application.getFacts('Order', {
     id: '917fd6443b49',
-    release: 1,
     fingerprint: {
       'command mark': 'fd68e6aaad62',
       'command open': '399e24c8e1d9',
@@ -26,7 +26,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       'index byStatus': 'f302aeb13212',
       bundle: '6104eb8c4e89',
     },
-  },
+  }),
   sources: {
     '../order.machine.ts': '78ad2f9c',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Show as Source } from '../show.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './show.table.js';
 
 export const Show: typeof Source = defineOperations(Source, TABLE, {
@@ -14,9 +15,8 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       Hold: '{ buyer: string; cents: number; expiresMs: number; timer: number; isLocked: boolean }',
     },
   },
-  code: {
+  ...application.getFacts('Show', {
     id: '774f6b771ce2',
-    release: 1,
     fingerprint: {
       access: 'a0299de8af90',
       'command expire': 'c8a9aa08b74e',
@@ -30,7 +30,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'ae5b485aebb2',
       bundle: '8c90489168b4',
     },
-  },
+  }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
     '../show.machine.ts': 'e3b22e7a',

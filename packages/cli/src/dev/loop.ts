@@ -11,8 +11,7 @@ import {
   type Build,
   type GenerateResult,
   type Generator,
-  hasDraft,
-  keepDrafts,
+  keepDraft,
   writeFiles,
   type Written,
 } from '@decoraft/codegen';
@@ -64,8 +63,8 @@ export class DevLoop {
   #running: GenerateResult | undefined;
   /** The files that were saved since {@link #running} was generated. */
   #saved: string[] = [];
-  /** The name of the class for each ID that the program has received since its start. */
-  readonly #namesById = new Map<string, string>();
+  /** The IDs of the application that the program has received since its start. */
+  readonly #ids = new Set<string>();
   #timer: Timer | undefined;
   /** Rounds run one after the other. Never rejects. */
   #queue = Promise.resolve();
@@ -107,14 +106,12 @@ export class DevLoop {
     if (result.problems.length > 0) return;
     const written = writeFiles(result);
     const edited = this.#findEdited(result);
-    // The drafts of the other classes could only differ in their line numbers, and the nodes have loaded them.
-    const errors = keepDrafts(edited ?? result.builds);
-    if (errors.length > 0) return this.#listener.failed(errors.join('\n'));
+    keepDraft(result.application);
     this.#listener.written?.(result, written);
     if (!this.#program) return;
     if (edited) await this.#offer(this.#program, result, edited);
     else await this.#restart(this.#program);
-    for (const build of result.builds) this.#namesById.set(build.code.id, getFullName(build));
+    if (result.application) this.#ids.add(result.application.id);
     this.#running = result;
     this.#saved = this.#saved.slice(savedCount);
   }
@@ -123,7 +120,7 @@ export class DevLoop {
   #findEdited(result: GenerateResult): readonly Build[] | undefined {
     const running = this.#running;
     const graph = running && this.#program?.readGraph();
-    if (!graph || this.#namesById.size >= result.builds.length + MAX_LOADED_DRAFTS) return undefined;
+    if (!graph || this.#ids.size > MAX_LOADED_DRAFTS) return undefined;
     if (describeSetup(running) !== describeSetup(result)) return undefined;
     const used = listProgramFiles(graph, result);
     const inputs = new Set([...running.inputs, ...result.inputs].map((path) => resolve(path)));
@@ -135,9 +132,12 @@ export class DevLoop {
     return result.builds.filter(({ code }, at) => code.id !== running.builds[at]!.code.id);
   }
 
-  async #offer(program: DevProgram, { builds }: GenerateResult, edited: readonly Build[]): Promise<void> {
-    const idsByName = new Map(builds.map((build) => [getFullName(build), build.code.id]));
-    const drafts = Array.from(this.#namesById, ([id, name]) => [id, idsByName.get(name)!] as const);
+  async #offer(
+    program: DevProgram,
+    { application }: GenerateResult,
+    edited: readonly Build[],
+  ): Promise<void> {
+    const drafts = application ? Array.from(this.#ids, (id) => [id, application.id] as const) : [];
     await program.offer(Object.fromEntries(drafts));
     if (edited.length > 0) this.#listener.offered?.(edited.map(({ name }) => name));
   }
@@ -145,7 +145,7 @@ export class DevLoop {
   async #restart(program: DevProgram): Promise<void> {
     // If the restart fails, the next round repeats it.
     this.#running = undefined;
-    this.#namesById.clear();
+    this.#ids.clear();
     await program.restart();
   }
 }
@@ -153,18 +153,14 @@ export class DevLoop {
 const getFullName = ({ name, source }: Build): string => `${source} ${name}`;
 
 /** Describes the facts about all classes that a node only reads at its start. */
-function describeSetup({ builds }: GenerateResult): string {
+function describeSetup({ application, builds }: GenerateResult): string {
   const classes = builds.map((build) => ({
     name: getFullName(build),
-    // Nodes find a class by its ID, which two copies of a class share.
-    firstWithId: builds.findIndex(({ code }) => code.id === build.code.id),
-    unbundledCode: hasDraft(build) ? undefined : build.code.id,
-    releases: build.releases.map(({ path }) => path),
     isWorkflow: isWorkflow(build),
     needsStorageEngine: build.model.state.fields.some(({ isTable }) => isTable),
     sharedModules: [...build.model.code.packages].filter((name) => name.startsWith('decoraft/')).toSorted(),
   }));
-  return JSON.stringify(classes);
+  return JSON.stringify([classes, application?.folder.releases.map(({ path }) => path)]);
 }
 
 /** Returns the files that a program runs itself. It also imports its machines, but their drafts run instead. */

@@ -3,12 +3,12 @@
  * is missing, but logs and backups still need that code. So the history of git is compared with the releases.
  */
 import {
+  type Application,
   type Build,
   type GeneratedFile,
-  listSharedModules,
   LOCK_FILE_NAME,
+  parsePartPath,
   parseReleasePath,
-  readRetired,
   retire,
   writeFiles,
 } from '@decoraft/codegen';
@@ -24,14 +24,13 @@ const CHANGE = /:\d+ \d+ \w+ (\w+) [AM]\0([^\0]+)/g;
 const FETCH = 'run `git fetch --unshallow` first, or set `fetch-depth: 0` in GitHub Actions';
 
 interface DeletedRelease {
-  readonly build: Build;
   readonly number: number;
   /** Absolute. */
   readonly path: string;
 }
 
 export class DeletedReleases {
-  readonly #builds: readonly Build[];
+  readonly #application: Application;
   readonly #root: string;
   readonly #terminal: Terminal;
   /**
@@ -39,20 +38,19 @@ export class DeletedReleases {
    */
   readonly #blobs: ReadonlyMap<string, string>;
 
-  /** @param root The directory of the lock. */
-  constructor(builds: readonly Build[], root: string, terminal: Terminal) {
-    this.#builds = builds;
-    this.#root = root;
+  constructor(application: Application, terminal: Terminal) {
+    this.#application = application;
+    this.#root = application.root;
     this.#terminal = terminal;
-    this.#blobs = readHistory(root, [...new Set(builds.map(({ directory }) => dirname(directory)))]);
+    this.#blobs = readHistory(application.root, application.folder.path);
   }
 
   /** Prints an error for each deleted release, and returns whether there is any. */
   report(): boolean {
     const deleted = this.#list();
-    for (const { build, number, path } of deleted)
+    for (const { number, path } of deleted)
       this.#terminal.printError(
-        `${build.name}: release ${number} was deleted, as by \`git revert\`, but logs and backups may need it: ` +
+        `Release ${number} was deleted, as by \`git revert\`, but logs and backups may need it: ` +
           `run \`npx decoraft release\`, which brings it back from git. ${this.#adviseDiscard(path)}`,
       );
     return deleted.length > 0;
@@ -73,33 +71,29 @@ export class DeletedReleases {
     return isHidden;
   }
 
-  /** Writes the deleted releases again, and the shared modules that any release lacks. */
+  /** Writes the deleted releases again, and the parts that any release lacks. */
   restore(): void {
     const deleted = this.#list();
-    const releases = deleted.map(({ path }) => this.#read(path));
-    // One branch may have pruned the last user of a module, while another has added a new user.
-    const users = [...releases, ...this.#builds.flatMap((build) => build.releases)];
-    const modules = [...new Set(users.flatMap(listSharedModules))]
-      .filter((path) => !existsSync(path) && this.#blobs.has(path))
-      .map((path) => this.#read(path));
-    writeFiles({ files: [...modules, ...releases], orphans: [] });
-    for (const { build, number, path } of deleted)
+    writeFiles({ files: deleted.map(({ path }) => this.#read(path)), orphans: [] });
+    // One branch may also have pruned the last user of a part, while another has added a new user.
+    const missing = new Set(this.#application.folder.reopen().listMissingParts());
+    const parts = [...this.#blobs.keys()].filter((path) => missing.has(parsePartPath(path) ?? ''));
+    writeFiles({ files: parts.map((path) => this.#read(path)), orphans: [] });
+    for (const { number, path } of deleted)
       this.#terminal.print(
-        `${build.name}: release ${number} was deleted, and is back from git. ${this.#adviseDiscard(path)}`,
+        `Release ${number} was deleted, and is back from git. ${this.#adviseDiscard(path)}`,
       );
   }
 
   /**
    * Deletes releases for good, whether their files still exist or not.
    *
-   * @param names Files, or the directory of a machine for all its releases.
+   * @param names Files, or their folder for all releases.
    * @throws UsageError If a name matches no release, or a release that stays needs one. Deletes nothing then.
    */
   discard(names: readonly string[]): void {
     const { cwd, print } = this.#terminal;
-    const known = [...this.#builds.flatMap(({ releases }) => releases), ...this.#list()].map(
-      ({ path }) => path,
-    );
+    const known = [...this.#application.folder.releases, ...this.#list()].map(({ path }) => path);
     const selected = names.flatMap((name) => {
       const found = known.filter((path) => [path, dirname(path)].includes(resolve(cwd, name)));
       if (found.length > 0) return found;
@@ -108,28 +102,26 @@ export class DeletedReleases {
       );
     });
     const paths = new Set(selected);
-    for (const build of this.#builds) assertUnneeded(build, paths);
+    for (const build of this.#application.builds) assertUnneeded(build, paths);
     for (const path of paths) {
       retire(path, 'discarded');
       print(`discarded ${relative(cwd, path)}`);
     }
   }
 
-  /** The releases of a deleted class are not among them: no build imports those. */
   #list(): readonly DeletedRelease[] {
-    return this.#builds.flatMap((build) => {
-      const present = build.releases.map(({ code, number }) => ({ id: code.id, number }));
-      const known = [...present, ...readRetired(build.directory)];
-      const deleted: DeletedRelease[] = [];
-      for (const path of this.#blobs.keys()) {
-        const name = dirname(path) === build.directory ? parseReleasePath(path) : undefined;
-        if (!name || known.some(({ id, number }) => id === name.id && number === name.number)) continue;
-        // Pruning renames a file, so the history may have two paths for one release.
-        known.push(name);
-        deleted.unshift({ build, number: name.number, path });
-      }
-      return deleted;
-    });
+    const folder = this.#application.folder.reopen();
+    const known = [...folder.releases, ...folder.retired];
+    const deleted: DeletedRelease[] = [];
+    for (const path of this.#blobs.keys()) {
+      // A file that exists, but was edited, has a problem of its own.
+      const name = dirname(path) === folder.path && !existsSync(path) ? parseReleasePath(path) : undefined;
+      if (!name || known.some(({ id, number }) => id === name.id && number === name.number)) continue;
+      // Pruning renames a file, so the history may have two paths for one release.
+      known.push(name);
+      deleted.unshift({ number: name.number, path });
+    }
+    return deleted;
   }
 
   #read(path: string): GeneratedFile {
@@ -144,7 +136,7 @@ export class DeletedReleases {
 }
 
 /** Returns an empty map outside of a repository. */
-function readHistory(root: string, directories: readonly string[]): ReadonlyMap<string, string> {
+function readHistory(root: string, directory: string): ReadonlyMap<string, string> {
   const blobs = new Map<string, string>();
   const toTop = git(root, ['rev-parse', '--show-cdup']);
   if (toTop === undefined) return blobs;
@@ -152,32 +144,24 @@ function readHistory(root: string, directories: readonly string[]): ReadonlyMap<
   // A merge may add a release itself. By default, git skips a merged branch that has reverted its own commit.
   const commits = ['--full-history', '--topo-order', '--root', '-m'];
   const format = ['--format=', '--raw', '-z', '--no-abbrev', '--no-renames', '--no-follow'];
-  for (const directory of directories) {
-    const log = git(top, [
-      '--literal-pathspecs',
-      'log',
-      ...commits,
-      ...format,
-      '--',
-      relative(top, directory),
-    ]);
-    for (const [, blob, file] of (log ?? '').matchAll(CHANGE)) {
-      const path = resolve(top, file!);
-      if (!blobs.has(path)) blobs.set(path, blob!);
-    }
+  const log = git(top, ['--literal-pathspecs', 'log', ...commits, ...format, '--', relative(top, directory)]);
+  for (const [, blob, file] of (log ?? '').matchAll(CHANGE)) {
+    const path = resolve(top, file!);
+    if (!blobs.has(path)) blobs.set(path, blob!);
   }
   return blobs;
 }
 
 function assertUnneeded({ name, releases }: Build, discarded: ReadonlySet<string>): void {
-  const staying = releases.filter(({ path }) => !discarded.has(path));
-  const lost = releases.filter((release) => !staying.some(({ code }) => code.id === release.code.id));
-  for (const { code, number } of staying) {
+  const staying = releases.filter(({ release }) => !discarded.has(release.path));
+  const keptIds = new Set(staying.map(({ release }) => release.id));
+  const lost = releases.map(({ release }) => release).filter(({ id }) => !keptIds.has(id));
+  for (const { code, release } of staying) {
     const ids = code.migrations?.flatMap(({ by, from }) => [by, from]) ?? [];
-    const needed = lost.find((release) => ids.includes(release.code.id));
+    const needed = lost.find(({ id }) => ids.includes(id));
     if (needed)
       throw new UsageError(
-        `--discard: release ${number} of ${name} needs release ${needed.number} for a migration; keep both, or discard both`,
+        `--discard: release ${release.number} needs release ${needed.number} for a migration of ${name}; keep both, or discard both`,
       );
   }
 }

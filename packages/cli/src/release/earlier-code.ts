@@ -3,10 +3,9 @@ import {
   freeze,
   generate,
   type GenerateOptions,
-  isLockedMachine,
+  getApplicationId,
   type KeptCode,
   LOCK_FILE_NAME,
-  type LockedMachine,
   readDraft,
   readLock,
 } from '@decoraft/codegen';
@@ -33,7 +32,7 @@ export class EarlierCode {
    * @param source The ID in the error of a node, a revision of git, or the directory of a project.
    * @throws UsageError If it is none of these.
    */
-  find(source: string): readonly KeptCode[] {
+  find(source: string): KeptCode {
     const found = ID.test(source) ? this.#findById(source) : undefined;
     if (found) return found;
     const directory = resolve(this.#options.cwd, source);
@@ -45,28 +44,30 @@ export class EarlierCode {
     );
   }
 
-  #findById(id: string): readonly KeptCode[] | undefined {
+  #findById(id: string): KeptCode | undefined {
     const draft = readDraft(this.#root, id);
-    if (draft) return [draft];
-    const hasId = ({ code }: LockedMachine): boolean => code.id === id;
-    const commit = this.#log('--all', '--reflog', `-S${id}`).find((each) => this.#readLock(each).some(hasId));
-    return commit === undefined ? undefined : this.#readCommit(commit).filter(hasId);
+    if (draft) return draft;
+    const log = git(this.#root, [
+      'log',
+      '--format=%H',
+      '--all',
+      '--reflog',
+      '--full-history',
+      '--',
+      LOCK_FILE_NAME,
+    ]);
+    const commit = log?.match(/\w+/g)?.find((each) => this.#readId(each) === id);
+    return commit === undefined ? undefined : this.#readCommit(commit);
   }
 
-  #log(...filters: readonly string[]): readonly string[] {
-    return git(this.#root, ['log', '--format=%H', ...filters, '--', LOCK_FILE_NAME])?.match(/\w+/g) ?? [];
+  #readId(commit: string): string | undefined {
+    return parseId(git(this.#root, ['show', `${commit}:./${LOCK_FILE_NAME}`]));
   }
 
-  #readLock(commit: string): readonly LockedMachine[] {
-    return parseMachines(git(this.#root, ['show', `${commit}:./${LOCK_FILE_NAME}`]));
-  }
-
-  #readCommit(commit: string): readonly KeptCode[] {
-    const drafts = this.#readLock(commit).map(({ code }) => {
-      const draft = readDraft(this.#root, code.id);
-      return draft?.code.queries === code.queries ? draft : undefined;
-    });
-    if (drafts.length > 0 && drafts.every((draft) => draft !== undefined)) return drafts;
+  #readCommit(commit: string): KeptCode {
+    const id = this.#readId(commit);
+    const draft = id === undefined ? undefined : readDraft(this.#root, id);
+    if (draft) return draft;
     const top = git(this.#root, ['rev-parse', '--show-toplevel'])!.trim();
     const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-release-')));
     try {
@@ -82,21 +83,17 @@ export class EarlierCode {
     }
   }
 
-  #readProject(root: string, name = root): readonly KeptCode[] {
+  #readProject(root: string, name = root): KeptCode {
     const lockPath = join(root, LOCK_FILE_NAME);
-    const locked = parseMachines(readIfExists(lockPath));
-    const { builds, problems } = generate({
+    const lockedId = parseId(readIfExists(lockPath));
+    const { application, problems } = generate({
       ...this.#options,
       cwd: join(root, relative(this.#root, this.#options.cwd)),
       lockPath,
     });
-    const other = builds.find(
-      (build) => locked.length > 0 && !locked.some(({ code }) => code.id === build.code.id),
-    );
-    if (problems.length === 0 && !other) return builds.map(freeze);
-    const problem = problems[0]
-      ? describeProblem(problems[0])
-      : `${other!.name} differs from its entry in the lock`;
+    const isAsLocked = lockedId === undefined || lockedId === application?.id;
+    if (application && problems.length === 0 && isAsLocked) return freeze(application);
+    const problem = problems[0] ? describeProblem(problems[0]) : 'its machines differ from its lock';
     throw new Error(
       `cannot rebuild the code of ${name}: ${problem}. Check it out in another directory, install and build its packages, and pass that directory to --from`,
     );
@@ -127,10 +124,10 @@ const readIfExists = (path: string): string | undefined =>
   existsSync(path) ? readFileSync(path, 'utf8') : undefined;
 
 /** A commit may have no lock, or one with conflicts. */
-function parseMachines(lock = ''): readonly LockedMachine[] {
+function parseId(lock = ''): string | undefined {
   try {
-    return readLock(lock).classes.filter(isLockedMachine);
+    return getApplicationId(readLock(lock).classes);
   } catch {
-    return [];
+    return undefined;
   }
 }

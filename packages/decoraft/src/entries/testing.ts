@@ -22,6 +22,7 @@ export {
   keyValueModel,
   type KeyValueOutput,
   linearizable,
+  loadRelease,
   type Model,
   type NodeProbe,
   type Operation,

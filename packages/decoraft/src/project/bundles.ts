@@ -1,9 +1,10 @@
 /** Selects the code that runs for a class. `NODE_ENV` can make a node refuse that code, but never selects other code. */
 import { DecoraftError } from '../base/index.js';
-import { BUNDLE_PART, DRAFTS_DIRECTORY } from '../protocol/index.js';
+import { DRAFTS_DIRECTORY } from '../protocol/index.js';
 import {
   type BundledClass,
   type ClassDefinition,
+  getDefinition,
   listGeneratedClasses,
   type Project,
   setLocalSources,
@@ -25,7 +26,7 @@ export const localProject: Project = {
   findDraft: (definition, id) => (requiresRelease(definition) ? undefined : findDraft(definition, id)),
 };
 
-/** The ID of the current code of each class, by each ID that the class has had since the program started. */
+/** The ID of the current code of the application, by each ID that it has had since the program started. */
 export type CurrentDrafts = Readonly<Record<string, string>>;
 
 let currentIds = new WeakMap<ClassDefinition, string>();
@@ -42,26 +43,34 @@ export function selectDrafts(drafts: CurrentDrafts): () => void {
 }
 
 function loadBundle(definition: ClassDefinition): BundledClass | undefined {
-  const { isBuiltIn, isReleased, releases, sources, table } = definition;
+  const { isBuiltIn, isReleased, membership, releases, sources, table } = definition;
   const id = currentIds.get(definition) ?? table.code?.id;
   // The sources of a selected draft are newer than the class that the program has loaded.
   if (!currentIds.has(definition)) assertGenerated(definition);
   // A class without sources has a table that was written by hand, or is a bundled class already.
-  if (isBuiltIn || !sources) return undefined;
+  if (isBuiltIn || !sources || !membership || id === undefined) return undefined;
   setLocalSources(localSources);
-  if (isReleased && id === table.code?.id) return releases!.at(-1)!.load();
-  if (id === undefined || table.code?.fingerprint[BUNDLE_PART] === undefined) return undefined;
-  const draft = findDraft(definition, id);
-  if (draft) return draft;
-  throw new DecoraftError(
-    'SchemaMismatch',
-    `${table.machine} has unreleased code, but its draft ${DRAFTS_DIRECTORY}/${id}.cjs is missing, as in ` +
-      'a fresh clone; run `npx decoraft generate`, or `npx decoraft release` for a build that leaves the project',
-  );
+  const isOwn = id === table.code?.id;
+  const bundled = isReleased && isOwn ? releases!.at(-1)!.load() : findDraft(definition, id);
+  if (!bundled)
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `${table.machine} has unreleased code, but its draft ${DRAFTS_DIRECTORY}/${id}.txt is missing, as in ` +
+        'a fresh clone; run `npx decoraft generate`, or `npx decoraft release` for a build that leaves the project',
+    );
+  if (isOwn && getDefinition(bundled).membership?.classId !== membership.classId)
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `the generated files of ${table.machine} do not belong to those of its application, as after a merge; ` +
+        `run \`npx decoraft ${isReleased ? 'release' : 'generate'}\``,
+    );
+  return bundled;
 }
 
 function createUnreleasedError({ releases, table }: ClassDefinition): DecoraftError {
-  const problem = releases ? 'has changed since its last release' : 'has no release';
+  const problem = releases
+    ? 'or another machine of its application has changed since the last release'
+    : 'has no release';
   return new DecoraftError(
     'SchemaMismatch',
     `${table.machine} ${problem}, but with NODE_ENV=production a node runs only released code; ` +

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { DecoraftError, getErrorMessage, type Logger } from '../base/index.js';
 import { hashSource } from '../protocol/index.js';
 import { type ClassDefinition, listGeneratedClasses } from '../state-machine/index.js';
-import { toPath } from './paths.js';
+import { isInstalled, toPath } from './paths.js';
 
 const FILE_NAME = 'compiled-code';
 
@@ -62,7 +62,7 @@ function readCompiled({
   table,
 }: ClassDefinition): readonly CompiledClass[] {
   // The user cannot generate the classes of Decoraft.
-  if (isBuiltIn || !/\.operations\.[cm]?js$/.test(origin)) return [];
+  if (isBuiltIn || isInstalled({ origin }) || !/\.operations\.[cm]?js$/.test(origin)) return [];
   const directory = dirname(toPath(origin));
   const files = Object.keys(sources).filter((source) => source.startsWith('.'));
   const code = files.map((source) => read(join(directory, source.replace(/tsx?$/, 'js'))));

@@ -27,3 +27,8 @@ export function findProjectFile(
   }
   return undefined;
 }
+
+/** Whether a class comes from a package of machines, which the user cannot generate. */
+export function isInstalled({ origin = '' }: Pick<ClassDefinition, 'origin'>): boolean {
+  return /[/\\]node_modules[/\\]/.test(origin);
+}

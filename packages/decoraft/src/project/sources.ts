@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { DecoraftError } from '../base/index.js';
 import { hashSource } from '../protocol/index.js';
 import type { ClassDefinition } from '../state-machine/index.js';
-import { findNearest, toPath } from './paths.js';
+import { findNearest, isInstalled, toPath } from './paths.js';
 import { isProduction } from './production.js';
 
 /** Later edits do not reach a class that is loaded already. */
@@ -12,7 +12,7 @@ const checked = new WeakSet<ClassDefinition>();
 /** @throws DecoraftError `SchemaMismatch` if a source of the class has changed since the generator read it. */
 export function assertGenerated(definition: ClassDefinition): void {
   const { origin, sources = {}, table } = definition;
-  if (origin === undefined || checked.has(definition)) return;
+  if (origin === undefined || isInstalled(definition) || checked.has(definition)) return;
   const path = toPath(origin);
   // A bundle brings its packages along, and any compiled build may be older than the sources next to it.
   const language = /\.operations\.[cm]?([jt]s)$/.exec(path)?.[1];

@@ -41,6 +41,14 @@ export {
   stripTrivia,
 } from './project-files.js';
 export {
+  type ClassCode,
+  type ClassDescription,
+  formatStored,
+  parseStored,
+  type ReleaseManifest,
+  STORED_MARK,
+} from './release-format.js';
+export {
   CALL_INTERNAL,
   EDIT_VALUE,
   type EditableValue,

@@ -3,7 +3,7 @@ import { stableHash } from '../base/index.js';
 
 export const LOCK_FILE_NAME = 'decoraft.lock.json';
 
-/** Next to the lock. Holds `ID.cjs` and `ID.txt` for each draft: code that was generated, but perhaps never released. */
+/** Next to the lock. Holds the manifest `ID.txt` of each draft, and `parts/HASH.txt`: see `release-format.ts`. */
 export const DRAFTS_DIRECTORY = '.decoraft/drafts';
 
 /** Returns the path from the lock of the file that has the current line map for the script of a release. */

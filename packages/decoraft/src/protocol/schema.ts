@@ -153,6 +153,8 @@ export interface Migration {
   readonly renamed?: Readonly<Record<string, string>>;
   /** The old fields whose values are not carried over. */
   readonly dropped?: readonly string[];
+  /** Whether a table is among them, so that old data may need the storage engine. */
+  readonly dropsTable?: true;
 }
 
 /** The types of a machine's fields, as text in the notation of lock files. */

@@ -109,3 +109,4 @@ export {
 } from './test-machine.js';
 export { describeEvent, type TraceEvent } from './trace.js';
 export { World } from './world.js';
+export { loadRelease } from './load-release.js';

@@ -174,10 +174,8 @@ export interface SimulationOptions {
    *
    * @example
    * ```ts
-   * import released from './releases/show/0001-54ee2c38a433.release.js';
-   *
    * await simulate({
-   *   machines: { show: () => new (released.load())() },
+   *   machines: { show: () => new (loadRelease(Show, 1))() },
    *   deployments: [{ machines: { show: () => new Show() } }],
    *   workload,
    * });

@@ -7,8 +7,8 @@ export const BUNDLES: readonly Mutation[] = [
   {
     name: 'bundles: unreleased code runs from its source',
     file: 'packages/decoraft/src/project/bundles.ts',
-    find: 'if (draft) return draft;',
-    replace: 'if (draft) return undefined;',
+    find: 'return bundled;',
+    replace: 'return isReleased ? bundled : undefined;',
     test,
     title: 'the same libraries and limits',
   },

@@ -10,5 +10,5 @@ const { table } = getDefinition(Tour);
 const { fingerprint, id } = table.code!;
 defineOperations(CorrectedTour, table, {
   code: { id: 'corrected', release: 2, fingerprint: { ...fingerprint, 'command start': 'corrected' } },
-  releases: [{ id, load: () => Tour }],
+  releases: [{ id, number: 1, load: () => Tour }],
 });

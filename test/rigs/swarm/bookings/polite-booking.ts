@@ -19,5 +19,5 @@ const { table } = getDefinition(Booking);
 const { fingerprint, id } = table.code!;
 defineOperations(PoliteBooking, table, {
   code: { id: 'polite', release: 2, fingerprint: { ...fingerprint, 'command start': 'polite' } },
-  releases: [{ id, load: () => Booking }],
+  releases: [{ id, number: 1, load: () => Booking }],
 });

@@ -21,6 +21,7 @@ import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { findReachable } from '../../state/object-graph.js';
+import type { Application } from './application.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;
 
@@ -34,12 +35,22 @@ export interface CodePin {
   readonly release: number;
 }
 
-/** Code that `decoraft release` has kept: the default export of a file in `releases/`. */
+/** One class in a release of its application. */
 export interface Release {
   /** See `Code.id`. */
   readonly id: string;
-  /** Returns the class as it was released. Runs its modules at the first call. */
+  /** See `Code.release`. */
+  readonly number: number;
+  /** Returns the class as it was released. Evaluates the release, unless one of its classes is still in memory. */
   load(): new (...args: never[]) => StateMachine;
+}
+
+interface Membership {
+  readonly application: Application;
+  /** Identifies the class in all releases and drafts of the application. */
+  readonly key: string;
+  /** A hash of this class alone. */
+  readonly classId: string;
 }
 
 /** The facts about a machine that its clients do not need. */
@@ -48,9 +59,9 @@ export interface MachineFacts {
   readonly code?: Code;
   /** Whether the constructor has parameters. */
   readonly takesArguments?: boolean;
-  /** The oldest first. */
+  /** The releases that have the class, the oldest first. */
   readonly releases?: readonly Release[];
-  /** Whether the last release has all code of the class, including its queries. */
+  /** Whether the last release has all code of the application, including its queries. */
   readonly isReleased?: boolean;
   /** The methods that only earlier releases call, such as `bank.pay`, each with the last such release. */
   readonly earlierServiceCalls?: Readonly<Record<string, number>>;
@@ -58,8 +69,8 @@ export interface MachineFacts {
   readonly receiverNames?: readonly string[];
   /** Whether the class is part of Decoraft, so that it runs from its package, and not from a bundle. */
   readonly isBuiltIn?: boolean;
-  /** The further entry points of Decoraft that the draft uses, so that it shares their copy with the program. */
-  readonly draftModules?: Readonly<Record<string, object>>;
+  /** Absent if the class belongs to no application, and so runs from its source. */
+  readonly membership?: Membership;
   readonly sources?: Sources;
 }
 

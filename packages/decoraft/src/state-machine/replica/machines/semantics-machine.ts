@@ -24,5 +24,5 @@ function defineVersion(version: number, earlier: readonly Release[]): Release {
     { format: 1, machine: 'Semantics', version, operations: [], types: {} },
     { code: { id, release: version, fingerprint: {}, migrations }, releases: earlier, isBuiltIn: true },
   );
-  return { id, load: () => SemanticsMachine };
+  return { id, number: version, load: () => SemanticsMachine };
 }

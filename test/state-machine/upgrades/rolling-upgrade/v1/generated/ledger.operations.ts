@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Ledger as Source } from '../ledger.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './ledger.table.js';
 
 export const Ledger: typeof Source = defineOperations(Source, TABLE, {
@@ -11,16 +12,16 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
       times: 'Map<string, number>',
     },
   },
-  code: {
-    id: '8eb5f8fff950',
-    release: 1,
+  ...application.getFacts('Ledger', {
+    id: '1f318676dec0',
     fingerprint: {
       'command add': 'a0241e2216cb',
       'field times': '8dd1c3c9f35b',
       'field total': '731e8a229f21',
       hooks: 'd08928d98354',
+      bundle: 'c9128cd7303e',
     },
-  },
+  }),
   sources: {
     '../ledger.machine.ts': 'b7e9353c',
   },

@@ -2,8 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Ledger as Source } from '../ledger.machine.js';
-import { default as release1 } from '../releases/ledger/0001-8eb5f8fff950.release.js';
-import { default as release2 } from '../releases/ledger/0002-f80a547c0cf6.release.js';
+import { application } from './application.release.js';
 import { TABLE } from './ledger.table.js';
 
 export const Ledger: typeof Source = defineOperations(Source, TABLE, {
@@ -13,29 +12,27 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
       times: 'Map<string, number>',
     },
   },
-  code: {
-    id: 'f80a547c0cf6',
-    release: 2,
+  ...application.getFacts('Ledger', {
+    id: 'a9b817b47a1e',
     fingerprint: {
       'command add': '5200bfe30f62',
       'command move': 'd56d9b74ec9d',
       'field times': '8dd1c3c9f35b',
       'field totals': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      migration: '768dc2dfa936',
+      migration: '9cd97f120c6a',
+      bundle: '7c6486502e24',
     },
     migrations: [
       {
-        from: '8eb5f8fff950',
+        from: '9f0b1eefc67c',
         dropped: [
           'total',
         ],
         by: 'self',
       },
     ],
-  },
-  releases: [release1, release2],
-  isReleased: true,
+  }),
   sources: {
     '../ledger.machine.ts': '109d490b',
   },

@@ -1,0 +1,69 @@
+/**
+ * # The format of releases and drafts
+ *
+ * A manifest names the parts of one release or draft by their hashes. A part is a compiled module, or the
+ * description of a class. Each of these is a text: a line with the format and the hash, a line of JSON, and a body.
+ */
+import { DecoraftError } from '../base/index.js';
+import type { Code, StateTypes } from './schema.js';
+
+/** Starts each stored text. The number is the version of the format. */
+export const STORED_MARK = 'decoraft-release 1 ';
+
+export interface ReleaseManifest {
+  /** See `Code`. */
+  readonly application: string;
+  readonly id: string;
+  readonly number: number;
+  /** The hash of each description, by the key of its class: the first name that the class has had. */
+  readonly descriptions: Readonly<Record<string, string>>;
+  /** In the order of {@link descriptions}. */
+  readonly classes: readonly (readonly [module: string, exported: string])[];
+  /** Hashes. The body of such a part is its code. */
+  readonly modules: readonly string[];
+  /** The specifiers of the modules that the release does not contain. */
+  readonly externals: readonly string[];
+}
+
+/** The code of one class. Its ID and its fingerprint do not depend on the rest of the application. */
+export type ClassCode = Pick<Code, 'fingerprint' | 'id' | 'migrations'>;
+
+/** The body of this part is the entry of the class in the lock, which only the generator reads. */
+export interface ClassDescription {
+  readonly table: string;
+  readonly code: ClassCode;
+  readonly state?: StateTypes;
+  readonly takesArguments?: boolean;
+}
+
+/**
+ * Escapes all that a linter, an editor or a template literal could change: backslashes, backticks, `${`, spaces at
+ * the end of a line, and each character that is not printable ASCII. The escape is `~`, a hexadecimal code, and `;`.
+ */
+export function formatStored(hash: string, head: object, body: string): string {
+  const escaped = `${JSON.stringify(head)}\n${body}`.replaceAll(
+    /[^\n -}]|[\\`]|\$(?=\{)| $/gm,
+    (character) => `~${character.charCodeAt(0).toString(16)};`,
+  );
+  return `${STORED_MARK}${hash}\n${escaped}`;
+}
+
+/** @throws DecoraftError `SchemaMismatch` if the text has another format. */
+export function parseStored(text: string): { hash: string; head: unknown; body: string } {
+  const [start = '', head = ''] = text.split('\n', 2);
+  if (!start.startsWith(STORED_MARK)) {
+    const problem = `a release starts with "${start}", but this version of Decoraft reads "${STORED_MARK.trim()}"`;
+    throw new DecoraftError('SchemaMismatch', `${problem}; install the version that has written it`);
+  }
+  return {
+    hash: start.slice(STORED_MARK.length),
+    head: JSON.parse(removeEscapes(head)),
+    body: removeEscapes(text.slice(start.length + head.length + 2)),
+  };
+}
+
+function removeEscapes(text: string): string {
+  return text.replaceAll(/~([\da-f]+);/g, (_, code: string) =>
+    String.fromCharCode(Number.parseInt(code, 16)),
+  );
+}
