@@ -42,6 +42,7 @@ export const DEFAULT_GROUP = 'main';
 
 /** Group names are used for directories. No capital letters, because some file systems ignore case. */
 const GROUP_NAME = /^[a-z0-9][a-z0-9_-]{0,63}$/;
+const WINDOWS_DEVICE = /^(?:aux|con|nul|prn|com[1-9]|lpt[1-9])$/;
 
 /**
  * Checks the name of a Raft group and returns it.
@@ -49,6 +50,10 @@ const GROUP_NAME = /^[a-z0-9][a-z0-9_-]{0,63}$/;
  * @throws DecoraftError `InvalidArgument` for an invalid name.
  */
 export function checkGroupName(name: unknown): string {
+  if (typeof name === 'string' && WINDOWS_DEVICE.test(name)) {
+    const message = `a group cannot be called ${name}, because no directory on Windows can; choose another name`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
   if (typeof name === 'string' && GROUP_NAME.test(name)) return name;
   throw new DecoraftError(
     'InvalidArgument',

@@ -48,13 +48,13 @@ export class RecordFiles {
     const temporaryPath = `${this.#keptPath}.tmp`;
     writeFileSync(temporaryPath, records.map(toLine).join(''), { flush: true });
     renameSync(temporaryPath, this.#keptPath);
-    // Windows cannot open a directory.
-    if (process.platform === 'win32') return;
-    const directory = openSync(this.#directory, 'r');
+    // Windows cannot flush every directory, but it flushes the name of a file together with the file.
+    const descriptor =
+      process.platform === 'win32' ? openSync(this.#keptPath, 'r+') : openSync(this.#directory, 'r');
     try {
-      fsyncSync(directory);
+      fsyncSync(descriptor);
     } finally {
-      closeSync(directory);
+      closeSync(descriptor);
     }
   }
 

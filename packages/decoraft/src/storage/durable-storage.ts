@@ -28,6 +28,7 @@ import { SegmentWriter } from './log/segment-writer.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { isUnfinished, nodeDisk } from './node-disk.js';
 import { checkDescriptorLimit, probeFileSystem, requireSupport } from './probe.js';
+import { recoverReplacedFiles } from './replace-file.js';
 import { createRetryingDisk } from './retrying-disk.js';
 import { RowDirectory } from './rows/row-directory.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
@@ -156,6 +157,7 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
     const recovered = await recoverLog({ disk, directory, salt });
     const { content, index } = recovered;
     const view = new LogView(content, createEntryReader({ disk, directory, salt, index }));
+    await recoverReplacedFiles(disk, directory);
     const found = await recoverSnapshots(location, view);
     if (found.damage && !options.canRepair) throw found.damage;
     // Record a new cluster id only after recovery, which changes nothing if it fails.

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { readdir, rm, stat, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DecoraftError } from '../base/index.js';
 import { type DiskFile, readAll, writeAllDurably } from './disk.js';
@@ -87,7 +87,7 @@ export class FileStore {
         const cause = 'it changed while it was sent, or was damaged on the way; send it again';
         throw new DecoraftError('Corrupted', `discarded file ${file.hash} with the hash ${hash}: ${cause}`);
       }
-      await rename(path, this.getPath(hash));
+      await nodeDisk.rename(path, this.getPath(hash));
       await nodeDisk.fsyncDirectory(this.#directory);
     } catch (thrown) {
       this.#throwStorageError(thrown);

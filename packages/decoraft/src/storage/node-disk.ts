@@ -12,9 +12,18 @@ import {
   readSync,
   write,
 } from 'node:fs';
-import { chmod, mkdir, open as openHandle, readdir, rename, rm, stat, unlink } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
-import { DecoraftError, systemRandom } from '../base/index.js';
+import {
+  chmod,
+  mkdir,
+  open as openHandle,
+  readdir,
+  rename as renameOnce,
+  rm,
+  stat,
+  unlink,
+} from 'node:fs/promises';
+import { dirname, join, resolve, toNamespacedPath } from 'node:path';
+import { DecoraftError, sleep, systemClock, systemRandom } from '../base/index.js';
 import { fillReserve, isShortage, withReserve, withUpperReserve } from '../descriptors/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
@@ -22,6 +31,12 @@ import { measureSpace, measureUsage } from './disk-usage.js';
 import { systemCode, toStorageError } from './errors.js';
 
 const OWNER_ONLY = 0o700;
+
+/** On Windows, a rename or a removal fails while a virus scanner or an indexer has the file open. */
+const IN_USE_RETRIES = 50;
+const IN_USE_RETRY_MS = 100;
+/** Windows flushes only the directories that the user may change, and not on every file system. */
+const CANNOT_FLUSH_DIRECTORY = new Set(['EPERM', 'EACCES', 'EBUSY', 'EINVAL', 'EISDIR', 'ENOTSUP']);
 
 /** For each failed call of `createDirectory`, the first directory that it created. A retry must flush it. */
 const unflushed = new Map<string, string>();
@@ -36,21 +51,39 @@ export const nodeDisk: Disk = {
     }
     unflushed.set(path, created);
     // A directory's name is stored in its parent, so the parent must be flushed.
-    const top = dirname(resolve(created));
-    for (let at = resolve(path); at !== top; at = dirname(at)) await fsyncDirectory(dirname(at));
+    for (let at = resolve(path); at !== dirname(at); at = dirname(at)) {
+      await fsyncDirectory(dirname(at));
+      // On Windows, `mkdir` returns a path such as `\\?\C:\data`.
+      if (toNamespacedPath(at) === toNamespacedPath(resolve(created))) break;
+    }
     unflushed.delete(path);
   },
   list,
   open: openFile,
   openForReading,
   rename,
-  remove: unlink,
-  removeDirectory: (path) => rm(path, { recursive: true, force: true }),
+  remove: (path) => retryWhileInUse(['EBUSY'], () => unlink(path)),
+  removeDirectory: (path) => retryWhileInUse(['EBUSY'], () => rm(path, { recursive: true, force: true })),
   measureUsage,
   measureSpace,
   fsyncDirectory,
   lock: lockDirectory,
 };
+
+function rename(from: string, to: string): Promise<void> {
+  return retryWhileInUse(['EBUSY', 'EPERM'], () => renameOnce(from, to));
+}
+
+async function retryWhileInUse(codes: readonly string[], change: () => Promise<void>): Promise<void> {
+  for (let retries = process.platform === 'win32' ? IN_USE_RETRIES : 0; ; retries--) {
+    try {
+      return await change();
+    } catch (thrown) {
+      if (retries === 0 || !codes.includes(systemCode(thrown) ?? '')) throw thrown;
+    }
+    await sleep(systemClock, IN_USE_RETRY_MS);
+  }
+}
 
 async function openFile(path: string, mode: 'create' | 'existing'): Promise<DiskFile> {
   const flags = constants.O_RDWR | (mode === 'create' ? constants.O_CREAT | constants.O_TRUNC : 0);
@@ -90,9 +123,14 @@ function openForReading(path: string): ReadOnlyFile {
 }
 
 async function fsyncDirectory(path: string): Promise<void> {
-  // Windows makes names durable automatically and cannot open a directory.
-  if (process.platform === 'win32') return;
-  const descriptor = await openDescriptor(path, constants.O_RDONLY);
+  if (process.platform !== 'win32') return openAndFlush(path, constants.O_RDONLY);
+  await openAndFlush(path, constants.O_RDWR).catch((thrown: unknown) => {
+    if (!CANNOT_FLUSH_DIRECTORY.has(systemCode(thrown) ?? '')) throw thrown;
+  });
+}
+
+async function openAndFlush(path: string, flags: number): Promise<void> {
+  const descriptor = await openDescriptor(path, flags);
   try {
     await new Promise<void>((onDone, onError) => {
       fsync(descriptor, (error) => (error ? onError(error) : onDone()));

@@ -312,7 +312,7 @@ export class SimulatedDisk {
    */
   forProcess(): Disk {
     const generation = this.#generation;
-    return {
+    return withSlashes({
       createDirectory: (path) => this.#perform('createDirectory', path, generation, () => undefined),
       list: (directory) => this.#perform('list', directory, generation, () => this.#list(`${directory}/`)),
       open: (path, mode) =>
@@ -343,7 +343,7 @@ export class SimulatedDisk {
         }),
       lock: (directory) =>
         this.#perform('lock', directory, generation, () => this.#lock(directory, generation)),
-    };
+    });
   }
 
   #list(prefix: string): readonly string[] {
@@ -444,6 +444,23 @@ export class SimulatedDisk {
     if (!file) throw systemError('ENOENT', path);
     return file;
   }
+}
+
+const toSlashes = (path: string): string => path.replaceAll('\\', '/');
+
+/** On Windows, storage joins its paths with backslashes. A simulation must take the same course on every system. */
+function withSlashes(disk: Disk): Disk {
+  return {
+    ...disk,
+    createDirectory: (path) => disk.createDirectory(toSlashes(path)),
+    list: (directory) => disk.list(toSlashes(directory)),
+    open: (path, mode) => disk.open(toSlashes(path), mode),
+    openForReading: (path) => disk.openForReading(toSlashes(path)),
+    rename: (from, to) => disk.rename(toSlashes(from), toSlashes(to)),
+    remove: (path) => disk.remove(toSlashes(path)),
+    fsyncDirectory: (path) => disk.fsyncDirectory(toSlashes(path)),
+    lock: (directory) => disk.lock(toSlashes(directory)),
+  };
 }
 
 function readInto(target: Uint8Array, content: Uint8Array, position: number): number {

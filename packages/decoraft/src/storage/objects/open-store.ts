@@ -19,8 +19,17 @@ export interface ObjectStoreOptions {
 export function openObjectStore(url: string, options: ObjectStoreOptions = {}): ObjectStore {
   const { clock = systemClock, variables = process.env } = options;
   if (url.startsWith('s3://')) return new S3Store(parseS3Location(url, variables), clock);
-  if (url.startsWith('file:///') && URL.canParse(url)) return new DirectoryStore(fileURLToPath(url), clock);
+  if (/^file:\/\/./.test(url)) return new DirectoryStore(parseDirectory(url), clock);
   throw createUrlError(url);
+}
+
+/** Windows needs a drive, or the host of a network share. Other systems refuse a host. */
+function parseDirectory(url: string): string {
+  try {
+    return fileURLToPath(url);
+  } catch {
+    throw createUrlError(url);
+  }
 }
 
 function parseS3Location(url: string, variables: Variables): S3Location {
@@ -57,6 +66,7 @@ function locateBucket(endpoint: URL, bucket: string, variables: Variables): stri
 
 function createUrlError(url: string): DecoraftError {
   const shown = url.replace(/\/\/.*@/, '//…@');
-  const message = `a backup's location must be s3://BUCKET/PREFIX or file:///DIRECTORY, got ${shown}`;
+  const drive = process.platform === 'win32' ? 'C:/' : '';
+  const message = `a backup's location must be s3://BUCKET/PREFIX or file:///${drive}DIRECTORY, got ${shown}`;
   return new DecoraftError('InvalidArgument', message);
 }

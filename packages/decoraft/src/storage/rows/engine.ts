@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { relative, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
 import {
@@ -29,6 +30,8 @@ const DEFAULT_OPEN_FILES = 1_024;
 const MAX_BOUNDS_BYTES = 4_000;
 /** More than any stored key, so that a scan does not have to skip rows. */
 const MAX_START_BYTES = 3_800;
+/** RocksDB opens paths of at most 259 characters on Windows. The names of its files need the rest. */
+const MAX_WINDOWS_PATH = 230;
 
 const OPTIONS = {
   // The log of Raft takes its place.
@@ -68,12 +71,29 @@ async function load(): Promise<OpenEngine> {
     )) as { RocksDatabase: typeof RocksDatabase };
     // Parallel validation would allocate 2.5 MiB of locks for each group.
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
-    return (path, options) => engine.open(path, { ...getOptions(), ...options });
+    return (path, options) => engine.open(toEnginePath(path), { ...getOptions(), ...options });
   } catch (cause) {
     const command = getEngineInstallCommand();
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
+}
+
+/**
+ * Returns a path under which RocksDB finds a folder. On Windows, it misreads all characters outside of ASCII. Those
+ * are usually in the name of the user's home, which the path from the working directory leaves out.
+ *
+ * @throws DecoraftError `InvalidArgument` if there is no such path.
+ */
+export function toEnginePath(folder: string): string {
+  if (process.platform !== 'win32') return folder;
+  const absolute = resolve(folder);
+  const path = [absolute, relative('.', folder)].find((each) => /^\p{ASCII}+$/u.test(each));
+  if (path !== undefined && absolute.length <= MAX_WINDOWS_PATH) return path;
+  const problem =
+    path === undefined ? 'characters outside of ASCII' : `more than ${MAX_WINDOWS_PATH} characters`;
+  const message = `RocksDB cannot use ${absolute} on Windows, because the path has ${problem}; choose a directory such as C:\\data`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 /** npm skips both packages on Node.js 20 unless they are named. Saved, the binary would break other platforms. */
@@ -111,7 +131,7 @@ parentPort.postMessage('open');`;
 export async function createOnThread(path: string, open: () => void): Promise<void> {
   const workerData = {
     options: { ...getOptions(), keyEncoder: undefined },
-    path,
+    path: toEnginePath(path),
     importer: findCallerFile(),
   };
   const thread = new Worker(CREATING_THREAD, { eval: true, execArgv: [], workerData });

@@ -22,7 +22,7 @@ import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptor
 import { getRangeAfter } from '../../rows/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
 import { copyRows } from './copy-rows.js';
-import { createOnThread, ENGINE_DESCRIPTORS, fitBounds, type OpenEngine } from './engine.js';
+import { createOnThread, ENGINE_DESCRIPTORS, fitBounds, type OpenEngine, toEnginePath } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
@@ -466,7 +466,7 @@ export class RocksRows implements RowDatabase {
 /** Refuses early if descriptors are missing: after a failed flush, all rows would have to be copied. */
 async function createCheckpoint(database: RocksDatabase, path: string): Promise<void> {
   assertDescriptors(path);
-  await database.createCheckpoint(path);
+  await database.createCheckpoint(toEnginePath(path));
 }
 
 function assertDescriptors(path: string): void {

@@ -18,6 +18,7 @@ import type {
 import { type Disk, isDiskFull } from '../disk.js';
 import { corrupted, isCorrupted } from '../errors.js';
 import type { LogView } from '../log/log-view.js';
+import { replaceFile } from '../replace-file.js';
 import type { RowDirectory } from '../rows/row-directory.js';
 import {
   INCOMING_FILE,
@@ -263,7 +264,7 @@ export class SnapshotFiles {
     const { directory, disk, rows } = this.#options;
     const isChecked = position === this.#justChecked;
     this.#justChecked = undefined;
-    const file = await openSnapshotFile(disk, directory, position, isChecked);
+    const file = await this.#commits.run(() => openSnapshotFile(disk, directory, position, isChecked));
     this.#open.add(file);
     const stored = toStoredSnapshot(file, rows, () => {
       this.#open.delete(file);
@@ -286,8 +287,7 @@ export class SnapshotFiles {
     const { directory, disk, rows } = this.#options;
     const path = snapshotPath(directory, snapshot);
     return this.#commits.run(async () => {
-      await disk.rename(temporary, path);
-      await disk.fsyncDirectory(directory);
+      await replaceFile(disk, temporary, path);
       this.#abandoned.delete(path);
       rows.folders.hold(path, snapshot.folder);
       rows.folders.release(temporary);
