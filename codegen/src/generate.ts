@@ -16,6 +16,7 @@ import {
   type GenerateResult,
   getOutputDirectory,
   groupByConfiguration,
+  normalizePaths,
   type OpenApiResult,
   readImportExtensions,
   sharesAliases,
@@ -39,7 +40,8 @@ export function generate(options: GenerateOptions): GenerateResult {
   return createGenerator(options).generate();
 }
 
-export function createGenerator(options: GenerateOptions): Generator {
+export function createGenerator(given: GenerateOptions): Generator {
+  const options = normalizePaths(given);
   let last: ReadonlyMap<string, OpenProject> = new Map();
   return {
     generate() {
@@ -151,7 +153,8 @@ function readEvolution(
  * @param served By default every class, under the name that it states, or else its own with a lower-case first letter.
  * @throws DecoraftError `InvalidArgument` if a served class is not found, or not unique.
  */
-export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): OpenApiResult {
+export function generateOpenApi(given: GenerateOptions, served?: readonly ServedClass[]): OpenApiResult {
+  const options = normalizePaths(given);
   const { classes, findings } = readAll([...openProjects(options, new Map()).values()], options);
   const { problems, warnings } = splitBySeverity(findings);
   return {

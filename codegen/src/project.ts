@@ -1,6 +1,6 @@
 import { compareText } from 'decoraft/internal/base';
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, resolve } from 'pathe';
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, normalize, resolve } from 'pathe';
 import {
   FileSystemRefreshResult,
   Project,
@@ -139,6 +139,31 @@ export interface GenerateOptions {
    * sources, which only suits the fixtures of Decoraft's own tests. Default: false.
    */
   readonly omitsBundlePart?: boolean;
+}
+
+/**
+ * Spells the paths as the compilers do: with slashes, with a drive letter in upper case, and without symbolic links,
+ * such as `/tmp` on macOS. Hashes would otherwise depend on the way to the project.
+ */
+export function normalizePaths<Options extends GenerateOptions>(options: Options): Options {
+  const { cwd, lockPath, outDirectory, patterns, tsconfig } = options;
+  if (/^[/\\]{2}/.test(cwd))
+    throw new Error(`the generator cannot run in the network path ${cwd}; map it to a drive letter`);
+  return {
+    ...options,
+    cwd: toRealPath(resolve(cwd)),
+    ...(lockPath && { lockPath: toRealPath(lockPath) }),
+    ...(outDirectory && { outDirectory: toRealPath(outDirectory) }),
+    ...(patterns && { patterns: patterns.map(toRealPath) }),
+    ...(tsconfig && { tsconfig: toRealPath(tsconfig) }),
+  };
+}
+
+/** Resolves the links among the existing directories of an absolute path. */
+function toRealPath(path: string): string {
+  if (!isAbsolute(path) || dirname(path) === path) return path;
+  if (existsSync(path) && statSync(path).isDirectory()) return normalize(realpathSync(path));
+  return join(toRealPath(dirname(path)), basename(path));
 }
 
 export interface GeneratedFile {
@@ -290,7 +315,7 @@ class Configurations {
 
   find(source: string, includes = ({ files }: Configuration) => files.has(source)): string | undefined {
     const above = directoriesAbove(source)
-      .map((directory) => `${directory}/tsconfig.json`)
+      .map((directory) => join(directory, 'tsconfig.json'))
       .filter((path) => existsSync(path));
     for (const path of above) {
       const including = [path, ...this.read(path).references].find((one) => includes(this.read(one)));
@@ -376,15 +401,13 @@ function getKey(path: string, { options, errors }: ts.ParsedCommandLine): string
 
 export function findNearest(file: string, name: string): string | undefined {
   return directoriesAbove(file)
-    .map((directory) => `${directory}/${name}`)
+    .map((directory) => join(directory, name))
     .find((path) => existsSync(path));
 }
 
 function directoriesAbove(path: string): readonly string[] {
   const parent = dirname(path);
-  return parent === path
-    ? []
-    : [parent === '/' ? '' : parent, ...(parent === '/' ? [] : directoriesAbove(parent))];
+  return parent === path ? [] : [parent, ...directoriesAbove(parent)];
 }
 
 /**
@@ -395,7 +418,7 @@ export function findSources({ patterns: given = [], cwd }: GenerateOptions): rea
   const excluded = given.length === 0 ? ['node_modules', 'dist', 'generated'] : ['node_modules'];
   const root = escapeGlob(cwd);
   const globs = [
-    ...patterns.map((pattern) => within(root, pattern)),
+    ...patterns.map((pattern) => within(cwd, pattern)),
     ...excluded.map((name) => `!${root}/**/${name}/**`),
   ];
   return glob(globs).filter(
@@ -455,12 +478,15 @@ function glob(globs: readonly string[]): readonly string[] {
   return [...new Set(fileSystem.globSync([...globs]))].toSorted(compareText);
 }
 
-function within(root: string, pattern: string): string {
-  if (pattern.startsWith('!')) return `!${within(root, pattern.slice(1))}`;
-  return pattern.startsWith('/') ? pattern : `${root}/${pattern.replace(/^\.\//, '')}`;
+function within(cwd: string, pattern: string): string {
+  if (pattern.startsWith('!')) return `!${within(cwd, pattern.slice(1))}`;
+  if (!isAbsolute(pattern)) return `${escapeGlob(cwd)}/${normalize(pattern)}`;
+  // The path of a project may have characters of globs, as in `C:/Program Files (x86)`.
+  const absolute = normalize(pattern);
+  return absolute.startsWith(`${cwd}/`) ? escapeGlob(cwd) + absolute.slice(cwd.length) : absolute;
 }
 
 /** Puts each special character into brackets: the file system replaces backslashes by slashes. */
 function escapeGlob(path: string): string {
-  return path.replaceAll('\\', '/').replaceAll(/[()[\]{}*?]/g, '[$&]');
+  return path.replaceAll(/[()[\]{}*?]/g, '[$&]');
 }

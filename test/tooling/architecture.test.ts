@@ -224,8 +224,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:os': ['cli', 'storage', 'server'],
   // The tools compare paths with those of TypeScript and Vite, and write them into files: always with slashes.
   pathe: ['codegen', 'cli'],
-  // A node only passes paths to the system.
-  'node:path': ['sandbox', 'project', 'storage', 'entries'],
+  // These only pass paths to the system, which may be those of network shares.
+  'node:path': ['sandbox', 'project', 'storage', 'entries', 'cli/paths.ts'],
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
@@ -335,7 +335,9 @@ describe('the layers', () => {
     const problems = problemsIn(({ layer, path }, specifier) => {
       if (findLayer(path, specifier)) return undefined;
       const library = specifier.startsWith('node:') ? specifier : getPackage(specifier);
-      return DOORS[library]?.includes(layer) ? undefined : `${library} does not enter through ${layer}`;
+      const isDoor = (door: string): boolean =>
+        door === layer || door === `${layer}/${getLocalPath(layer, path)}`;
+      return DOORS[library]?.some(isDoor) ? undefined : `${library} does not enter through ${layer}`;
     });
     expect(problems).toEqual([]);
   });

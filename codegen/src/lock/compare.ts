@@ -9,7 +9,7 @@ import {
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'pathe';
 import { type CurrentClasses, readCurrentClasses } from '../generate.js';
-import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult } from '../project.js';
+import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult, normalizePaths } from '../project.js';
 import { findLosses, listSenders, type Senders } from '../releases/checks.js';
 import { listChanges } from '../releases/losses.js';
 import { type Build, findRelease, listSteps } from '../releases/plan.js';
@@ -47,8 +47,9 @@ export interface Comparison extends Pick<GenerateResult, 'problems' | 'warnings'
  */
 export function compareWith(
   text: string,
-  options: GenerateOptions & { readonly lockPath: string },
+  given: GenerateOptions & { readonly lockPath: string },
 ): Comparison {
+  const options = normalizePaths(given);
   const lock = readLock(text);
   const { cwd, lockPath, patterns = [] } = options;
   const root = dirname(lockPath);

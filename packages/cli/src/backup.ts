@@ -1,7 +1,6 @@
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import { openObjectStore } from 'decoraft/internal/storage';
 import { type BackupDescription, takeBackup } from 'decoraft/server';
-import { resolve } from 'pathe';
 import { createAddressesOption, parseAddressList } from './cluster/cluster-command.js';
 import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { BACKUP_VARIABLES_HELP, loadBackupVariables, parseList } from './history/history-command.js';
@@ -22,6 +21,7 @@ import {
   type Terminal,
   UsageError,
 } from './command.js';
+import { resolveArgument } from './paths.js';
 
 interface BackupOptions {
   readonly addresses?: string;
@@ -58,7 +58,7 @@ function checkAddresses(list: string): string {
 /** Returns a URL or an absolute path. @throws UsageError for an invalid URL or missing credentials. */
 function resolveTarget(to: string, cwd: string): string {
   try {
-    return to.includes('://') ? openObjectStore(to).url : resolve(cwd, to);
+    return to.includes('://') ? openObjectStore(to).url : resolveArgument(cwd, to);
   } catch (thrown) {
     throw new UsageError(getErrorMessageWithoutCode(thrown));
   }

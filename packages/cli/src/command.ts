@@ -14,7 +14,7 @@ export interface CliCommand<Options = object> {
 
 /** Port between commands and the user's terminal. Tests provide their own. */
 export interface Terminal {
-  /** Working directory, absolute. */
+  /** Working directory, absolute and with slashes. */
   readonly cwd: string;
   /** Writes a line to standard output. */
   readonly print: (line: string) => void;

@@ -9,8 +9,9 @@ import {
 } from 'decoraft/internal/server';
 import { durableStorage } from 'decoraft/parts';
 import { existsSync } from 'node:fs';
-import { join, resolve } from 'pathe';
+import { join } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';
+import { resolveArgument } from './paths.js';
 
 /**
  * Present in every data directory. Checked first because opening another directory would turn it into a data
@@ -56,7 +57,7 @@ async function run(
   { address, id, token }: ForceOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const path = resolve(terminal.cwd, directory);
+  const path = resolveArgument(terminal.cwd, directory);
   if (!existsSync(join(path, METADATA_FILE)))
     throw new Error(`${directory} is not the data directory of a node`);
   await assertKnownFormat(path);

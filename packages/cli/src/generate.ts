@@ -160,7 +160,7 @@ function writeOpenApi(options: GenerateOptions, flags: GenerateFlags, terminal: 
   const result = generateOpenApi(options, flags.serve?.map(parseServed));
   if (reportProblems(result, terminal)) return EXIT.failed;
   const path = resolve(options.cwd, file);
-  const isCurrent = existsSync(path) && readFileSync(path, 'utf8') === result.text;
+  const isCurrent = existsSync(path) && readFileSync(path, 'utf8').replaceAll('\r\n', '\n') === result.text;
   if (flags.check && !isCurrent) {
     terminal.printError(`${file} is stale; run the same command without --check`);
     return EXIT.failed;
@@ -245,7 +245,9 @@ export class TreeWatcher {
     const path = join(directory, name);
     if (this.#ignored.has(path)) return;
     if (/\.([cm]?tsx?|json)$/.test(name)) return this.#listener.changed(path);
-    if (event === 'rename' && listDirectories(directory).includes(name)) {
+    // Windows reports a `change` of a directory for each change within it.
+    if (event !== 'rename') return;
+    if (listDirectories(directory).includes(name)) {
       this.watchTree(path);
       // Files may have been created before the watcher started.
       this.#listener.changed(path);

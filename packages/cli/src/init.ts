@@ -3,11 +3,12 @@ import { findLockPath, generate } from '@decoraft/codegen';
 import { getEngineInstallCommand } from 'decoraft/internal/storage';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'pathe';
+import { basename, dirname, join, normalize, relative } from 'pathe';
 import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { write } from './generate.js';
 import { type CliCommand, EXIT, type ExitCode, readManifest, type Terminal } from './command.js';
+import { resolveArgument } from './paths.js';
 
 interface InitOptions extends Partial<Record<Platform, true>> {
   readonly name?: string;
@@ -50,7 +51,7 @@ async function run(
   options: InitOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const directory = resolve(terminal.cwd, given);
+  const directory = resolveArgument(terminal.cwd, given);
   const { name = getPackageName(basename(directory)), react: isReact = false } = options;
   const platforms = PLATFORMS.filter((platform) => options[platform]);
   const deployment = readDeploymentFiles(platforms, name);
@@ -159,7 +160,7 @@ function readTemplates(values: TemplateValues, isReact = false): ReadonlyMap<str
   );
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((path) => statSync(join(directory, path)).isFile())
-    .map((path) => path.replaceAll('\\', '/'))
+    .map((path) => normalize(path))
     .toSorted();
   return new Map(
     paths.map((path) => [getOutputName(path), fill(readFileSync(join(directory, path), 'utf8'), values)]),

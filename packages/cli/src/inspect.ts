@@ -2,9 +2,10 @@ import { unreachable } from 'decoraft/internal/base';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
 import { getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import { inspectNode, type NodeInspection } from 'decoraft/internal/server';
-import { basename, resolve } from 'pathe';
+import { basename } from 'pathe';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';
+import { resolveArgument } from './paths.js';
 
 interface InspectOptions {
   readonly verify?: true;
@@ -37,7 +38,7 @@ async function run(
 ): Promise<ExitCode> {
   const { json = false, verify = false } = flags;
   const progress = json ? undefined : new ByteProgress(terminal, 'verifying');
-  const path = resolve(terminal.cwd, given);
+  const path = resolveArgument(terminal.cwd, given);
   const options = {
     verify,
     onProgress: ({ doneBytes, totalBytes }: { doneBytes: number; totalBytes: number }) =>

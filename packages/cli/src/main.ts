@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+import { normalize } from 'pathe';
 import { run } from './run.js';
 
 /** Returns the cursor to the start of the line and clears the rest of it. */
@@ -9,7 +10,7 @@ const CLEAR_LINE = '\r\u001B[K';
 process.stdout.on('error', () => process.exit(141));
 
 process.exitCode = await run(process.argv.slice(2), {
-  cwd: process.cwd(),
+  cwd: normalize(process.cwd()),
   print: (line) => console.log(line),
   printError: (line) => console.error(line),
   printOver: process.stdout.isTTY ? (line) => void process.stdout.write(CLEAR_LINE + line) : undefined,

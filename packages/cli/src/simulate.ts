@@ -11,10 +11,11 @@ import {
   type SimulationOptions,
 } from 'decoraft/testing';
 import { existsSync } from 'node:fs';
-import { relative, resolve } from 'pathe';
+import { relative } from 'pathe';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 import { Progress, SimulationTotals, summarize } from './simulation-report.js';
+import { resolveArgument } from './paths.js';
 
 const DEFAULT_SEEDS = 10;
 const MAX_NODES = 9;
@@ -250,7 +251,7 @@ function formatTsxCommand(cwd: string): string {
  * @throws UsageError if Node cannot find or load the module; an Error if the module itself throws.
  */
 async function loadModule(path: string, cwd: string): Promise<SimulationOptions> {
-  const absolute = resolve(cwd, path);
+  const absolute = resolveArgument(cwd, path);
   if (!existsSync(absolute)) throw new UsageError(`${path} does not exist`);
   try {
     const module = (await import(pathToFileURL(absolute).href)) as Record<string, unknown>;

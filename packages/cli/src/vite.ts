@@ -14,7 +14,7 @@ import {
   writeFiles,
 } from '@decoraft/codegen';
 import { createSecret } from 'decoraft/server';
-import { readFileSync } from 'node:fs';
+import { readFileSync, realpathSync } from 'node:fs';
 import { resolve } from 'pathe';
 import { readEnvFile } from './credentials.js';
 import { DevLoop } from './dev/loop.js';
@@ -185,7 +185,8 @@ class Run {
     this.#nodesPath = nodes && resolve(config.root, nodes);
     this.#users = users;
     this.isBuild = config.command === 'build';
-    this.#cwd = resolve(config.root, cwd);
+    // The watcher must report the same paths as the generator.
+    this.#cwd = resolve(realpathSync(resolve(config.root, cwd)));
     this.#generator = createGenerator({ lockPath: findLockPath(this.#cwd), ...options, cwd: this.#cwd });
   }
 

@@ -7,11 +7,11 @@ import type {
   ExportedData,
 } from 'decoraft/internal/server';
 import { open, rm } from 'node:fs/promises';
-import { resolve } from 'pathe';
 import { UsageError } from '../command.js';
 import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { qualify, useAdmin } from './groups.js';
+import { resolveArgument } from '../paths.js';
 
 export const eraseCommand = defineClusterCommand({
   description:
@@ -30,7 +30,8 @@ export const eraseCommand = defineClusterCommand({
     const subject = parseSubject(invocation);
     await useAdmin(invocation, group, async (admin) => {
       const file = options['export'];
-      if (typeof file === 'string') await writeExport(resolve(terminal.cwd, file), admin.exportData(subject));
+      if (typeof file === 'string')
+        await writeExport(resolveArgument(terminal.cwd, file), admin.exportData(subject));
       if (options['force']) {
         const report = await admin.erase(subject);
         invocation.report(report, [

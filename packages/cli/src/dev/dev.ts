@@ -25,7 +25,8 @@ export const devCommand: CliCommand = {
           'keep their data. If the generator reports a problem, the previous code keeps running.\n\n' +
           'The program runs with tsx, which the project must have installed, and with the variables of the ' +
           `file .env. It must exit on SIGTERM, and is killed after ${KILL_AFTER_MS / 1_000} s otherwise. ` +
-          'The Node.js processes that it starts receive SIGTERM when their parent has gone.',
+          'The Node.js processes that it starts receive SIGTERM when their parent has gone. Windows has no ' +
+          'SIGTERM, and ends them all at once.',
       )
       .argument('<program>', 'The file that starts your nodes, such as src/dev.ts.'),
   run,

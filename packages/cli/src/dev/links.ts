@@ -3,7 +3,7 @@ import type { CurrentDrafts } from 'decoraft/internal/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'pathe';
+import { basename, join, normalize } from 'pathe';
 import { createInterface } from 'node:readline';
 
 /** One line of JSON from a node. It responds to each line with drafts, in order. */
@@ -42,7 +42,10 @@ export class DevLinks {
   #hasLostNode = false;
 
   constructor() {
-    const path = join(process.platform === 'win32' ? '\\\\?\\pipe' : '', this.#directory, 'nodes');
+    const path =
+      process.platform === 'win32'
+        ? `\\\\.\\pipe\\${basename(this.#directory)}`
+        : join(this.#directory, 'nodes');
     // If a sandbox forbids the socket, no node connects, and each save restarts the program.
     this.#server.on('error', () => undefined).listen(path);
     this.preload.searchParams.set('socket', path);
@@ -50,7 +53,9 @@ export class DevLinks {
 
   /** The main file of each node. Empty if a node is lost, because a group only switches with all its members. */
   get entries(): readonly string[] {
-    return this.#hasLostNode ? [] : Array.from(this.#links.values(), ({ entry }) => entry);
+    return this.#hasLostNode
+      ? []
+      : Array.from(this.#links.values(), ({ entry }) => entry && normalize(entry));
   }
 
   async offer(drafts: CurrentDrafts): Promise<void> {

@@ -50,9 +50,7 @@ export class DevNodes implements DevProgram {
   }
 
   #findModules(path: string): readonly LoadedModule[] {
-    return [
-      ...(this.#server.environments.ssr.moduleGraph.getModulesByFile(path.replaceAll('\\', '/')) ?? []),
-    ];
+    return [...(this.#server.environments.ssr.moduleGraph.getModulesByFile(path) ?? [])];
   }
 
   readGraph(): ImportGraph | undefined {

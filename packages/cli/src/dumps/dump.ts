@@ -1,8 +1,8 @@
 import { formatTime } from 'decoraft/internal/replay';
 import { assertDirectoryIsUnused, nodeDisk } from 'decoraft/internal/storage';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, rename } from 'node:fs/promises';
-import { dirname, join, resolve } from 'pathe';
+import { chmod, mkdir, rmdir } from 'node:fs/promises';
+import { dirname, join } from 'pathe';
 import { type CliCommand, parseText, UsageError } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { BACKUP_VARIABLES_HELP, type Invocation, withHistory } from '../history/history-command.js';
@@ -11,6 +11,7 @@ import { createScratch } from '../scratch.js';
 import { withDatabase } from './duckdb.js';
 import { type Manifest, writeFolder } from './folder.js';
 import { addSourceOptions, type SourceFlags } from './source.js';
+import { resolveArgument } from '../paths.js';
 
 interface DumpFlags extends SourceFlags {
   readonly to: string;
@@ -39,7 +40,7 @@ export const dumpCommand: CliCommand<DumpFlags> = {
 
 async function runDump(invocation: Invocation<DumpFlags>, names: readonly string[]): Promise<void> {
   const { options, terminal } = invocation;
-  const target = resolve(terminal.cwd, options.to);
+  const target = resolveArgument(terminal.cwd, options.to);
   const isDatabase = target.endsWith('.duckdb');
   if (/\.(?:db|sqlite3?|sql|csv|jsonl?)$/.test(target))
     throw new UsageError(
@@ -62,7 +63,9 @@ async function runDump(invocation: Invocation<DumpFlags>, names: readonly string
         })
       : await writeTables(invocation, scratch.path, names);
     await nodeDisk.fsyncDirectory(scratch.path);
-    await rename(isDatabase ? path : scratch.path, target);
+    // Windows does not rename a directory over an empty one.
+    if (existsSync(target)) await rmdir(target);
+    await nodeDisk.rename(isDatabase ? path : scratch.path, target);
     await nodeDisk.fsyncDirectory(dirname(target));
     for (const line of describeDump(manifest, options.to)) terminal.print(line);
   } catch (cause) {

@@ -2,9 +2,9 @@
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { isPlainObject } from 'decoraft/internal/protocol';
-import { resolve } from 'pathe';
 import { readLines } from './folder.js';
 import { listInexactNumbers, parseExactJson } from './foreign-values.js';
+import { resolveArgument } from '../paths.js';
 
 const CSV_DIALECT = `header = true, delim = ',', quote = '"', escape = '"', comment = '', skip = 0`;
 
@@ -152,7 +152,7 @@ export async function describeError(
   const file = unsniffed ?? /^ {2}file = (.*)/m.exec(message)?.[1];
   if (file === undefined || message.startsWith('Conversion Error')) return message;
   const details = unsniffed
-    ? await readWithoutSniffing(connection, resolve(cwd, file)).catch(getErrorMessage)
+    ? await readWithoutSniffing(connection, resolveArgument(cwd, file)).catch(getErrorMessage)
     : message;
   const line = /CSV Error on Line: (\d+)/.exec(details ?? '')?.[1];
   return (

@@ -1,7 +1,7 @@
 /** Finds out what the arguments of `decoraft import` are: dumps, some of their files, other files, or a query. */
 import { TIMERS_TABLE } from 'decoraft/internal/replay';
 import { statSync } from 'node:fs';
-import { dirname, parse, relative, resolve } from 'pathe';
+import { dirname, parse, relative } from 'pathe';
 import { UsageError } from '../command.js';
 import type { Invocation } from '../history/history-command.js';
 import { formatCount } from '../output.js';
@@ -15,6 +15,7 @@ import {
   type Source,
 } from './import-file.js';
 import { convertFile, runSelect } from './select.js';
+import { resolveArgument } from '../paths.js';
 
 export interface SourcesFlags {
   readonly sql?: string;
@@ -38,7 +39,7 @@ export async function listSources(context: Context, paths: readonly string[]): P
   const sources: Source[] = [];
   const dumped: DumpedTable[] = [];
   for (const given of paths) {
-    const path = resolve(context.terminal.cwd, given);
+    const path = resolveArgument(context.terminal.cwd, given);
     const found = statSync(path, { throwIfNoEntry: false });
     if (found?.isDirectory()) {
       if (into !== undefined)

@@ -2,7 +2,7 @@
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { appendFile } from 'node:fs/promises';
-import { join, resolve } from 'pathe';
+import { join } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { withConnection } from './duckdb.js';
 import {
@@ -15,6 +15,7 @@ import {
   selectJsonTexts,
 } from './file-readers.js';
 import { type Decimal, parseExactJson } from './foreign-values.js';
+import { resolveArgument } from '../paths.js';
 
 /** Returns the path of the result as JSON Lines, and the paths of all files that the query has opened. */
 export async function runSelect(
@@ -36,7 +37,7 @@ export async function runSelect(
     const log = await connection.runAndReadAll(
       "SELECT DISTINCT path FROM duckdb_logs_parsed('FileSystem') ORDER BY path",
     );
-    opened = log.getRows().map(([file]) => resolve(file as string));
+    opened = log.getRows().map(([file]) => resolveArgument('.', file as string));
     if (ambiguous.length > 0) await checkAmbiguity(connection, ambiguous, run);
     await connection.run('COMMIT');
   });

@@ -2,7 +2,7 @@ import { Option } from 'commander';
 import { getErrorMessage } from 'decoraft/internal/base';
 import { formatTime } from 'decoraft/internal/replay';
 import { getPathKind } from 'decoraft/internal/storage';
-import { join, resolve } from 'pathe';
+import { join } from 'pathe';
 import { type CliCommand, parseText, type Terminal, UsageError } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { type Invocation, withHistory } from '../history/history-command.js';
@@ -10,6 +10,7 @@ import { formatCount, formatNumber, formatTable } from '../output.js';
 import { type Database, type QueryResult, withDatabase } from './duckdb.js';
 import { type Manifest, readDumpManifest, writeFolder } from './folder.js';
 import { addSourceOptions, type SourceFlags } from './source.js';
+import { resolveArgument } from '../paths.js';
 
 /** A table is for people, and must be complete before its first line can be aligned. */
 const MAX_TABLE_ROWS = 1_000;
@@ -51,7 +52,7 @@ export const sqlCommand: CliCommand<SqlFlags> = {
 
 async function runSql(invocation: Invocation<SqlFlags>, query: string): Promise<void> {
   const { createTemporaryDirectory, options, terminal } = invocation;
-  const given = options.dump && resolve(terminal.cwd, options.dump);
+  const given = options.dump && resolveArgument(terminal.cwd, options.dump);
   const kind = given && (await getPathKind(given));
   if (given && !kind)
     throw new UsageError(

@@ -7,9 +7,9 @@ import {
 } from 'decoraft/internal/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { resolve } from 'pathe';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../command.js';
+import { resolveArgument } from '../paths.js';
 
 /** As created by `decoraft init`. */
 const DEFAULT_APP = 'src/node.ts';
@@ -32,7 +32,7 @@ let loads = 0;
  */
 export async function loadApp(given: string | undefined, cwd: string, signal: AbortSignal): Promise<Program> {
   const name = given ?? DEFAULT_APP;
-  const path = resolve(cwd, name);
+  const path = resolveArgument(cwd, name);
   if (!existsSync(path))
     throw new UsageError(
       `${name} does not exist; pass the program that calls startNode, as in --app dist/main.js`,

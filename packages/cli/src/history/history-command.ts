@@ -9,12 +9,13 @@ import {
 } from 'decoraft/internal/replay';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'pathe';
+import { join } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseText, type Terminal } from '../command.js';
 import { readEnvFile } from '../credentials.js';
 import { ByteProgress, createInterruptSignal, formatBytes, formatNumber, Interrupted } from '../output.js';
 import { createScratch, type Scratch } from '../scratch.js';
 import { APP_HELP } from './app.js';
+import { resolveArgument } from '../paths.js';
 
 /** One run of a command that reads a history. */
 export interface Invocation<Options> {
@@ -101,7 +102,7 @@ export async function withHistory<Options>(
 
 /** Returns a URL or an absolute path. */
 export function resolveLocation(location: string, { cwd }: Terminal): string {
-  return location.includes('://') ? location : resolve(cwd, location);
+  return location.includes('://') ? location : resolveArgument(cwd, location);
 }
 
 /** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */

@@ -8,7 +8,6 @@ import {
   type Source,
 } from 'decoraft/internal/replay';
 import { restoreBackup, type RestoreResult } from 'decoraft/server';
-import { resolve } from 'pathe';
 import { describeFailedCleanups } from '../cluster/erase.js';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
@@ -21,6 +20,7 @@ import {
   resolveLocation,
   UNCOMPARED_RESULTS,
 } from './history-command.js';
+import { resolveArgument } from '../paths.js';
 
 interface RestoreFlags extends Selection {
   readonly to: string;
@@ -78,7 +78,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       ...options,
       from,
       erasures: recorder,
-      directory: resolve(cwd, to),
+      directory: resolveArgument(cwd, to),
       ignoresHashes: ignoreHashes,
       replacesSource: options.replace,
       signal,

@@ -1,7 +1,6 @@
 /** `decoraft replay --candidate` and `--keys`. */
 import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/internal/protocol';
 import type { Chain, CorrectedReplay, Program } from 'decoraft/internal/replay';
-import { resolve } from 'pathe';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { formatCount, formatNumber } from '../../output.js';
 import { loadApp } from '../app.js';
@@ -9,6 +8,7 @@ import { type Invocation, parseRelease } from '../history-command.js';
 import { type ClusterSpan, findSpans, type SpanFlags } from '../spans.js';
 import { type PlannedGroup, readPlan, type Victim, writePlan } from './plan.js';
 import { formatVictims, toRecord, toVictim } from './victims.js';
+import { resolveArgument } from '../../paths.js';
 
 export interface VictimFlags extends SpanFlags {
   readonly candidate?: true | readonly string[];
@@ -51,7 +51,7 @@ export async function findVictims(invocation: Invocation<VictimFlags>): Promise<
     victims.length > 0 ? `${formatCount(victims.length, 'key differs', 'keys differ')}.` : 'No key differs.',
   );
   if (save === undefined) return victims.length > 0 ? EXIT.failed : EXIT.done;
-  writePlan(resolve(terminal.cwd, save), { source, app, cluster, candidate, groups });
+  writePlan(resolveArgument(terminal.cwd, save), { source, app, cluster, candidate, groups });
   const flags = candidate ? '--force --catch-up' : '--force';
   printSummary(`Saved the list. \`decoraft repair ${save}\` previews the repair; add ${flags} to apply it.`);
   return EXIT.done;
@@ -89,7 +89,7 @@ function parseCandidate(texts: readonly string[]): ReadonlyMap<string, number | 
 
 function expandKeys(text: string, cwd: string): readonly string[] {
   if (!text.startsWith('@')) return [text];
-  return readPlan(resolve(cwd, text.slice(1))).groups.flatMap(({ victims }) =>
+  return readPlan(resolveArgument(cwd, text.slice(1))).groups.flatMap(({ victims }) =>
     victims.map(({ name }) => name),
   );
 }

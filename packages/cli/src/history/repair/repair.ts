@@ -1,6 +1,5 @@
 import { escapeControls } from 'decoraft/internal/base';
 import { RepairClient } from 'decoraft/internal/server';
-import { resolve } from 'pathe';
 import { defineClusterCommand, type Invocation } from '../../cluster/cluster-command.js';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { readCredentials } from '../../credentials.js';
@@ -9,6 +8,7 @@ import { withHistory } from '../history-command.js';
 import { GroupRepair, type KeyResult } from './group-repair.js';
 import { groupLinked, needsDecision, type Plan, readPlan, type Victim, writePlan } from './plan.js';
 import { formatName, formatVictim, formatVictims, toRecord } from './victims.js';
+import { resolveArgument } from '../../paths.js';
 
 /** `decoraft repair`: applies the plan of a replay to the running cluster. */
 export const repairCommand = defineClusterCommand({
@@ -31,7 +31,7 @@ export const repairCommand = defineClusterCommand({
   nextSteps: { Unavailable: 'Some keys may be repaired already. Run the same command again.' },
   async run(invocation) {
     const { group, options, positionals, terminal } = invocation;
-    const path = resolve(terminal.cwd, positionals[0]!);
+    const path = resolveArgument(terminal.cwd, positionals[0]!);
     const whole = readPlan(path);
     const plan = { ...whole, groups: whole.groups.filter((one) => one.group === (group ?? one.group)) };
     if (group !== undefined && plan.groups.length === 0)
