@@ -27,6 +27,39 @@ jobs:
         run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends prometheus
       - run: .ci/run
 
+  # The starters and the real disk on each system: see "Windows and macOS" in docs/contributing/tests.md.
+  systems:
+    runs-on: ${{ matrix.system }}-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu, windows, macos]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          cache: npm
+      - run: npm ci
+      - run: npm run build
+      - run: npx vitest run --project=fast storage/contract storage/rocks-database storage/windows rows/row-store
+      - run: node test/rigs/stacks/windows/projects.mjs "${{ runner.temp }}/starters"
+      - run: node test/rigs/stacks/windows/journey.mjs "${{ runner.temp }}/starters"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.system }}
+          path: ${{ runner.temp }}/starters/files
+          if-no-files-found: error
+
+  equal-files:
+    needs: systems
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+      - uses: actions/download-artifact@v5
+      - run: diff -r ubuntu windows && diff -r ubuntu macos
+
   release-test:
     runs-on: ubuntu-latest
     timeout-minutes: 20

@@ -27,6 +27,9 @@ jobs:
         if: matrix.part == 'stacks' || matrix.part == 'parity'
       - name: Install promtool
         run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends prometheus
+      - name: Install Wine
+        if: matrix.part == 'stacks'
+        run: sudo apt-get install -y -qq --no-install-recommends wine wine64
       - name: Allow the user namespaces of the drills
         if: matrix.part == 'drills'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
