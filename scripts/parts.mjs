@@ -36,7 +36,10 @@ export const BENCHMARKS = {
   adapters: ['the adapters for Socket.IO and Keyv', 'npx tsx bench/adapters/main.ts'],
   'code-path': ['the calls, promises and system calls of one command', 'npx tsx bench/code-path/main.ts'],
   containment: ["the cost of one caller's bug for the others", 'npx tsx bench/containment/main.ts'],
-  dev: ['from a saved file to the new result in a page', 'npx tsx bench/dev/main.ts'],
+  dev: [
+    'the costs of a save, a release and a deployment',
+    'npm install --prefix bench/dev --no-package-lock --silent && npx tsx bench/dev/main.ts',
+  ],
   disk: ['a state that exceeds the heap', 'npx tsx bench/state/disk.ts'],
   entities: ['a million entities on three nodes', 'npx tsx bench/state/entities.ts'],
   'fan-out': ['events to many subscribers', 'npx tsx bench/fan-out/main.ts'],
