@@ -1,6 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
 import { dirname, isAbsolute } from 'pathe';
-import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';
 import { type Evolution, planEvolution } from './evolution.js';
@@ -21,12 +20,13 @@ import {
   readImportExtensions,
   sharesAliases,
   type SourceGroup,
-  UserProject,
 } from './project.js';
+import { ClassCache } from './read/class-cache.js';
 import { ClassReader } from './read/class-reader.js';
-import { readSource } from './read/fingerprint/modules.js';
+import { OpaqueModules } from './read/fingerprint/modules.js';
 import { readSyntaxErrors } from './read/positions.js';
 import { listEarlierServiceCalls } from './releases/services.js';
+import { UserProject } from './user-project.js';
 import { emitClass, forOtherPackage, planFiles, readGeneratedFiles } from './write-files.js';
 
 /** Generates repeatedly; parses only files that changed since the last run. */
@@ -50,10 +50,7 @@ export function createGenerator(given: GenerateOptions): Generator {
       last = new Map();
       const opened = openProjects(options, before);
       const result = generateFrom([...opened.values()], options);
-      // An import that is missing now may exist in the next run, but the compiler would not look for it
-      // again.
-      const isUnresolved = result.problems.some(({ code }) => code === 'type-unresolved');
-      if (!isUnresolved) last = opened;
+      last = opened;
       return result;
     },
   };
@@ -62,7 +59,8 @@ export function createGenerator(given: GenerateOptions): Generator {
 /** The sources that share compiler options. */
 interface OpenProject extends SourceGroup {
   readonly project: UserProject;
-  readonly cache: GeneratorCache;
+  readonly modules: OpaqueModules;
+  readonly cache: ClassCache;
 }
 
 /** Projects by compiler options. Reuses open projects whose options are unchanged. */
@@ -71,18 +69,18 @@ function openProjects(
   before: ReadonlyMap<string, OpenProject>,
 ): ReadonlyMap<string, OpenProject> {
   const configured = groupByConfiguration(addLockedSources(findSources(options), options), options);
-  return new Map(
-    configured.map((group) => {
-      const { key, tsconfig } = group;
-      const known = before.get(key);
-      known?.project.refresh();
-      const { project, cache } = known ?? {
-        project: new UserProject(tsconfig),
-        cache: new GeneratorCache(),
-      };
-      return [key, { ...group, project, cache }];
-    }),
-  );
+  return new Map(configured.map((group) => [group.key, openProject(group, before.get(group.key))]));
+}
+
+function openProject(group: SourceGroup, known: OpenProject | undefined): OpenProject {
+  if (!known || known.project.hasStaleLibraries()) {
+    const project = new UserProject(group.tsconfig);
+    return { ...group, project, modules: new OpaqueModules(), cache: new ClassCache(project) };
+  }
+  const { cache, modules, project } = known;
+  project.refresh();
+  const hasNewModules = modules.refresh();
+  return { ...group, project, modules, cache: hasNewModules ? new ClassCache(project) : cache };
 }
 
 function generateFrom(opened: readonly OpenProject[], options: GenerateOptions): GenerateResult {
@@ -107,7 +105,7 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
       const build = builds.find((each) => each.model === model);
       const calls = build && listEarlierServiceCalls(build);
       const key = JSON.stringify([importExtension, build?.code, calls, application?.path]);
-      return read.cache.getFiles(model, key, () => {
+      return emitOnce(model, key, () => {
         const hasSameAliases = sharesAliases(model.sourcePath, directory);
         return emitClass(hasSameAliases ? model : forOtherPackage(model), build, directory, {
           hasLinks,
@@ -192,7 +190,7 @@ interface ReadAll {
 }
 
 function readAll(opened: readonly OpenProject[], options: GenerateOptions): ReadAll {
-  const reads = opened.map((project) => readClasses(project, options));
+  const reads = readProjects(opened, options);
   const classes = reads.flatMap((read) => read.classes).toSorted(bySource);
   const syntaxErrors = reads.flatMap((read) => read.syntaxErrors);
   const getDirectory = ({ sourcePath }: ClassModel): string =>
@@ -224,27 +222,32 @@ interface ReadClasses {
   readonly classes: readonly ClassModel[];
   readonly syntaxErrors: readonly Finding[];
   readonly inputs: readonly string[];
-  readonly cache: GeneratorCache;
 }
 
-/** Skips files with syntax errors, except for reporting these errors. */
-function readClasses(
-  { ambient, project, cache, sources }: OpenProject,
-  { cwd }: GenerateOptions,
-): ReadClasses {
-  project.open(ambient);
-  const files = project.open(sources);
-  const inputs = project.inputs();
-  const reader = new ClassReader(project.project, cwd);
-  const run = cache.startRun(files, inputs);
-  const classes: ClassModel[] = [];
-  const syntaxErrors: Finding[] = [];
-  for (const file of files) {
-    const errors = readSyntaxErrors(project.project, file, cwd);
-    syntaxErrors.push(...errors);
-    if (errors.length === 0) classes.push(...run.getClasses(file, () => reader.read(file)));
-  }
-  return { classes, syntaxErrors, inputs: inputs.map((file) => file.getFilePath()), cache };
+/** Reads the set-up of all projects first, because it may change the fingerprint of any class. */
+function readProjects(opened: readonly OpenProject[], { cwd }: GenerateOptions): readonly ReadClasses[] {
+  const started = opened.map(({ ambient, cache, modules, project, sources }) => {
+    const files = project.open([...ambient, ...sources]).slice(ambient.length);
+    return { cache, files, project, reader: new ClassReader(project, files, modules, cwd) };
+  });
+  const writers = started.flatMap(({ reader }) => reader.setup.writers);
+  const setup = started.map(({ reader }) => reader.setup.describe()).join();
+  return started.map(({ cache, files, project, reader }) => {
+    cache.startRun(
+      files.map(({ compilerNode }) => compilerNode),
+      setup,
+    );
+    const errors = files.map((file) => readSyntaxErrors(project.project, file, cwd));
+    const classes = files
+      .filter((_, at) => errors[at]!.length === 0)
+      .flatMap((file) =>
+        cache.getClasses(file.compilerNode, {
+          all: () => reader.read(file, writers),
+          purity: (model) => reader.updatePurity(file, model),
+        }),
+      );
+    return { classes, syntaxErrors: errors.flat(), inputs: project.inputs().map(({ fileName }) => fileName) };
+  });
 }
 
 function splitBySeverity(findings: readonly Finding[]): Pick<GenerateResult, 'problems' | 'warnings'> {
@@ -275,90 +278,19 @@ function createNoMachineFinding({ cwd, patterns = [] }: GenerateOptions): Findin
   };
 }
 
-/** The classes of a file, and the texts of all files that they depend on. */
-interface CachedClasses {
-  readonly texts: ReadonlyMap<string, string>;
-  readonly classes: readonly ClassModel[];
-}
+const emittedFiles = new WeakMap<ClassModel, { key: string; files: readonly GeneratedFile[] }>();
 
-/**
- * Caches the results of a generator whose options stay the same. A file is read again if its text changed, or
- * that of a file that it imports or that affects all files. Models are plain data, so they outlive the
- * compiler's state.
- */
-export class GeneratorCache {
-  readonly #classes = new Map<string, CachedClasses>();
-  readonly #emitted = new WeakMap<ClassModel, { key: string; files: readonly GeneratedFile[] }>();
-
-  startRun(sources: readonly SourceFile[], inputs: readonly SourceFile[]): RunCache {
-    const userFiles = new Set(inputs);
-    const closures = new Map(sources.map((source) => [source, getImportClosure(source, userFiles)]));
-    const reached = new Set([...closures.values()].flatMap((closure) => [...closure]));
-    const shared = inputs.filter(
-      (file) => !reached.has(file) || /\bdeclare (global|module)\b/.test(file.getFullText()),
-    );
-    return {
-      getClasses: (source, read) => {
-        const files = [...(closures.get(source) ?? []), ...shared];
-        return this.#getClasses(
-          source,
-          new Map(files.map((file) => [file.getFilePath(), file.getFullText()])),
-          read,
-        );
-      },
-    };
-  }
-
-  #getClasses(
-    source: SourceFile,
-    texts: ReadonlyMap<string, string>,
-    read: () => readonly ClassModel[],
-  ): readonly ClassModel[] {
-    const known = this.#classes.get(source.getFilePath());
-    if (known && areEqual(known.texts, texts) && known.classes.every(hasCurrentSources)) return known.classes;
-    const classes = read();
-    this.#classes.set(source.getFilePath(), { texts, classes });
-    return classes;
-  }
-
-  /** Returns the generated files of a class; calls `emit` again only for another key. */
-  getFiles(
-    model: NamedClass,
-    key: string,
-    emit: (model: NamedClass) => readonly GeneratedFile[],
-  ): readonly GeneratedFile[] {
-    const known = this.#emitted.get(model);
-    const files = known?.key === key ? known.files : emit(model);
-    this.#emitted.set(model, { key, files });
-    return files;
-  }
-}
-
-/** The cache as seen by one run. */
-export interface RunCache {
-  getClasses(source: SourceFile, read: () => readonly ClassModel[]): readonly ClassModel[];
-}
-
-/**
- * Returns a file and the user's files that it imports, directly or not. Libraries are assumed not to change.
- */
-function getImportClosure(source: SourceFile, userFiles: ReadonlySet<SourceFile>): ReadonlySet<SourceFile> {
-  const found = new Set<SourceFile>([source]);
-  for (const file of found) {
-    for (const next of file.getReferencedSourceFiles()) if (userFiles.has(next)) found.add(next);
-  }
-  return found;
+/** Returns the generated files of a class; calls `emit` again only for another model or key. */
+function emitOnce(
+  model: ClassModel,
+  key: string,
+  emit: () => readonly GeneratedFile[],
+): readonly GeneratedFile[] {
+  const known = emittedFiles.get(model);
+  const files = known?.key === key ? known.files : emit();
+  emittedFiles.set(model, { key, files });
+  return files;
 }
 
 const listSources = (model: ClassModel) =>
   model.kind === 'machine' ? Object.entries(model.code.sources) : [];
-
-/** A fingerprint also covers libraries. */
-function hasCurrentSources(model: ClassModel): boolean {
-  if (model.kind === 'machine' && model.code.faults.length > 0) return false;
-  return listSources(model).every(([source, hash]) => readSource(source, model.sourcePath) === hash);
-}
-
-function areEqual(left: ReadonlyMap<string, string>, right: ReadonlyMap<string, string>): boolean {
-  return left.size === right.size && [...left].every(([path, text]) => right.get(path) === text);
-}

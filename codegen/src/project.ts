@@ -1,108 +1,13 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, normalize, resolve } from 'pathe';
-import {
-  FileSystemRefreshResult,
-  Project,
-  type ProjectOptions,
-  type ResolutionHostFactory,
-  type SourceFile,
-  ts,
-} from 'ts-morph';
+import { Project, ts } from 'ts-morph';
 import { RELEASE } from './bundler.js';
 import { APPLICATION_FILE, type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
 import type { Problem } from './problem.js';
 import type { Application, Build } from './releases/plan.js';
-
-/**
- * Required for every project: without `strictNullChecks` types lose `undefined`, and only declarations are
- * read.
- */
-const REQUIRED_OPTIONS: ts.CompilerOptions = { strictNullChecks: true, skipLibCheck: true, noEmit: true };
-
-/** Options for sources without a `tsconfig.json`. */
-const DEFAULT_OPTIONS: ts.CompilerOptions = {
-  target: ts.ScriptTarget.ES2022,
-  module: ts.ModuleKind.NodeNext,
-  moduleResolution: ts.ModuleResolutionKind.NodeNext,
-  strict: true,
-  experimentalDecorators: true,
-  types: [],
-};
-
-/**
- * Under NodeNext, ts-morph resolves every import like `require`, which finds other types of a package, or none.
- * That stays the second attempt, because tsx allows imports without extensions.
- */
-const resolutionHost: ResolutionHostFactory = (host, getOptions) => ({
-  resolveModuleNames(names, importer) {
-    const options = getOptions();
-    const resolveAs = (name: string, mode?: ts.ResolutionMode) =>
-      ts.resolveModuleName(name, importer, options, host, undefined, undefined, mode).resolvedModule;
-    const format = ts.getImpliedNodeFormatForFile(importer, undefined, host, options);
-    // Releases are large, and the file that imports them changes with every edit. No class depends on their types.
-    return names.map((name) =>
-      name.includes(`/${APPLICATION_FILE}`)
-        ? undefined
-        : (format === ts.ModuleKind.ESNext && resolveAs(name, format)) || resolveAs(name),
-    );
-  },
-});
-
-/** A compiler project for user files with the same options. Files are parsed on demand. */
-export class UserProject {
-  readonly project: Project;
-  /**
-   * Library files seen so far. The compiler no longer recognises them when it continues from an earlier
-   * program.
-   */
-  readonly #libraries = new Set<string>();
-
-  /** @param tsconfig Absolute path; throws if it does not exist. */
-  constructor(tsconfig: string | undefined) {
-    const shared: ProjectOptions = { skipAddingFilesFromTsConfig: true, resolutionHost };
-    this.project =
-      tsconfig === undefined
-        ? new Project({ ...shared, compilerOptions: { ...DEFAULT_OPTIONS, ...REQUIRED_OPTIONS } })
-        : new Project({ ...shared, tsConfigFilePath: tsconfig, compilerOptions: REQUIRED_OPTIONS });
-  }
-
-  /** Returns the source files at these paths, adding them if necessary. */
-  open(paths: readonly string[]): readonly SourceFile[] {
-    return paths.map((path) => this.project.addSourceFileAtPath(path));
-  }
-
-  /** Returns the user's files that take part in compilation, sorted. Excludes libraries. */
-  inputs(): readonly SourceFile[] {
-    const program = this.project.getProgram().compilerObject;
-    for (const file of program.getSourceFiles()) {
-      const isLibrary =
-        program.isSourceFileDefaultLibrary(file) || program.isSourceFileFromExternalLibrary(file);
-      if (isLibrary) this.#libraries.add(file.fileName);
-    }
-    return program
-      .getSourceFiles()
-      .map((file) => file.fileName)
-      .filter((path) => !this.#libraries.has(path))
-      .toSorted(compareText)
-      .flatMap((path) => this.project.getSourceFile(path) ?? []);
-  }
-
-  /** Reloads files from disk. Only changed files are parsed again. */
-  refresh(): void {
-    // Fingerprints also cover the sources of linked packages, which count as libraries.
-    const linked = [...this.#libraries].filter(
-      (path) => !path.includes('/node_modules/') && !/\.d\.[cm]?ts$/.test(path),
-    );
-    const files = [...this.inputs(), ...linked.flatMap((path) => this.project.getSourceFile(path) ?? [])];
-    for (const file of files) {
-      if (file.refreshFromFileSystemSync() !== FileSystemRefreshResult.Updated) continue;
-      // ts-morph keeps the unresolved imports of the old text, and would throw when the next file is added.
-      (Reflect.get(file, '_referenceContainer') as { clear(): void }).clear();
-    }
-  }
-}
+import { DEFAULT_OPTIONS } from './user-project.js';
 
 export interface GenerateOptions {
   /** Absolute path. Patterns and problem positions are relative to it. */

@@ -1,20 +1,24 @@
 import { findChangedParts, type Fingerprint } from 'decoraft/internal/protocol';
-import { mkdirSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { UserProject } from '../src/project.js';
+import type { CodeModel } from '../src/model.js';
 import { ClassReader } from '../src/read/class-reader.js';
+import { OpaqueModules } from '../src/read/fingerprint/modules.js';
+import { UserProject } from '../src/user-project.js';
 import { CHANGES, HARMLESS, machine } from './fingerprint-rows.js';
+import { NEUTRAL, PACKAGES, REBUILDS, RELEASES } from './setup-rows.js';
 import { Workspace } from './workspace.js';
 
 const HEAD = "m.ts\nimport { cmd, qry, StateMachine } from 'decoraft';\n";
 
-/** Reads all sources in one program, each in its own folder. */
-function readFingerprints(sources: readonly string[], options = {}): readonly Fingerprint[] {
+/** Reads all sources in one program, each as an application in its own folder. */
+function readApplications(sources: readonly string[], options = {}): readonly (readonly CodeModel[])[] {
   const compilerOptions = { target: 'es2022', lib: ['es2015'], module: 'preserve', types: [], ...options };
   const workspace = new Workspace({
+    ...PACKAGES,
     'tsconfig.json': JSON.stringify({ compilerOptions }),
     'node_modules/decoraft/index.d.ts':
-      'export class StateMachine {} export class Workflow {} export const cmd, qry, workflow;',
+      'export class StateMachine {} export class Workflow {} export const cmd, index, qry, workflow;',
   });
   for (const [at, source] of sources.entries()) {
     for (const [path, ...lines] of (HEAD + source).split('\n--- ').map((file) => file.split('\n')))
@@ -24,23 +28,53 @@ function readFingerprints(sources: readonly string[], options = {}): readonly Fi
     symlinkSync(workspace.path(`${at}/linked`), workspace.path(`${at}/node_modules/linked`), 'junction');
   }
   const user = new UserProject(workspace.path('tsconfig.json'));
-  const files = user.open(sources.map((_, at) => workspace.path(`${at}/m.ts`)));
-  const reader = new ClassReader(user.project, workspace.root);
-  return files.map((file) => {
-    const { code } = reader.read(file).find((model) => model.kind === 'machine')!;
-    expect(code.faults).toEqual([]);
-    return code.fingerprint;
+  const paths = sources.map((_, at) =>
+    ['m', 'n'].map((name) => workspace.path(`${at}/${name}.ts`)).filter(existsSync),
+  );
+  user.open(paths.flat());
+  const modules = new OpaqueModules();
+  return paths.map((own) => {
+    const files = own.map((path) => user.project.getSourceFileOrThrow(path));
+    const reader = new ClassReader(user, files, modules, workspace.root);
+    return files.map((file) => {
+      const { code } = reader.read(file, reader.setup.writers).find((model) => model.kind === 'machine')!;
+      expect(code.faults).toEqual([]);
+      return code;
+    });
   });
 }
 
+function readFingerprints(sources: readonly string[], options = {}): readonly Fingerprint[] {
+  return readApplications(sources, options).map(([code]) => code!.fingerprint);
+}
+
+const listSides = (edit: string) => ['$1', '$2'].map((side) => edit.replaceAll(/«([^]*?)¦([^]*?)»/g, side));
+
 test('a fingerprint changes with behaviour, and with nothing else', { tags: 'slow' }, () => {
   const rows = [CHANGES, HARMLESS].flatMap((table) => Object.entries(table));
-  const found = readFingerprints(
-    rows.flatMap(([, text]) => ['$1', '$2'].map((side) => text.replaceAll(/«([^]*?)¦([^]*?)»/g, side))),
-  );
+  const found = readFingerprints(rows.flatMap(([, text]) => listSides(text)));
   const isChanged = (at: number): boolean => findChangedParts(found[2 * at], found[2 * at + 1]).length > 0;
   expect(rows.map(([name]) => name).filter((name, at) => isChanged(at) !== name in CHANGES)).toEqual([]);
 });
+
+test(
+  'code that loads anywhere needs a release, and rebuilds the indexes that it may affect',
+  { tags: 'slow' },
+  () => {
+    const rows = Object.entries({ REBUILDS, RELEASES, NEUTRAL }).flatMap(([effect, table]) =>
+      Object.entries(table).map(([name, text]) => ({ effect, name, text })),
+    );
+    const found = readApplications(rows.flatMap(({ text }) => listSides(text)));
+    const getEffect = (before: readonly CodeModel[], after: readonly CodeModel[]): string => {
+      if (before.every(({ queries }, at) => queries === after[at]!.queries)) return 'NEUTRAL';
+      return before[0]!.fingerprint['index byDay'] === after[0]!.fingerprint['index byDay']
+        ? 'RELEASES'
+        : 'REBUILDS';
+    };
+    const wrong = rows.filter(({ effect }, at) => getEffect(found[2 * at]!, found[2 * at + 1]!) !== effect);
+    expect(wrong.map(({ name }) => name)).toEqual([]);
+  },
+);
 
 test('a compiler option changes only the fingerprints of code that depends on it', () => {
   const sources = [
@@ -105,12 +139,12 @@ test('the hashes never change, because logs contain them', () => {
     "import x from './x.js'; import y from 'y';\n--- x.js\nexport default (a) => a + 1;\n--- node_modules/y/index.js\n1";
   expect(readFingerprints([SYNTAX + machine(`${members} sessionEnded() { x(y); }`) + imported]))
     .toMatchInlineSnapshot(`
-    [
-      {
-        "command go": "c9b1e4910c95",
-        "field n": "731e8a229f21",
-        "hooks": "96e1ac45f7ca",
-      },
-    ]
-  `);
+      [
+        {
+          "command go": "904c551b33af",
+          "field n": "731e8a229f21",
+          "hooks": "fa7775febc70",
+        },
+      ]
+    `);
 });

@@ -1,5 +1,9 @@
-import { type ClassDeclaration, Node, type Project, type SourceFile } from 'ts-morph';
+import { compareText } from 'decoraft/internal/base';
+import { isDeepStrictEqual } from 'node:util';
+import { isAbsolute } from 'pathe';
+import { type ClassDeclaration, Node, type SourceFile } from 'ts-morph';
 import type { ClassModel } from '../model.js';
+import type { UserProject } from '../user-project.js';
 import {
   type BaseName,
   type ClassChain,
@@ -12,6 +16,9 @@ import {
 import { DecoraftImports } from './decoraft-imports.js';
 import { NO_EVOLUTION, readEvolution } from './evolution-reader.js';
 import { FingerprintReader, NO_CODE } from './fingerprint/fingerprint-reader.js';
+import type { Writer } from './fingerprint/graph.js';
+import type { OpaqueModules } from './fingerprint/modules.js';
+import type { Setup } from './fingerprint/setup.js';
 import { MemberReader } from './member-reader.js';
 import { NO_NAMING, readNaming } from './name-reader.js';
 import { type Locate, locateFrom } from './positions.js';
@@ -32,31 +39,59 @@ export class ClassReader {
   readonly #fingerprints: FingerprintReader;
   readonly #locate: Locate;
 
-  /** @param cwd Directory that positions are relative to. */
-  constructor(project: Project, cwd: string) {
+  /**
+   * @param sources All files of the project that may declare classes.
+   * @param cwd Directory that positions are relative to.
+   */
+  constructor(user: UserProject, sources: readonly SourceFile[], modules: OpaqueModules, cwd: string) {
+    const { project } = user;
     this.#imports = new DecoraftImports(project);
     this.#library = new Library(project);
     this.#locate = locateFrom(cwd);
     this.#members = new MemberReader(this.#imports, this.#locate);
     this.#state = new StateReader(this.#imports, this.#members, this.#locate);
-    this.#purity = new PurityReader(project, cwd);
-    this.#fingerprints = new FingerprintReader(project);
+    this.#purity = new PurityReader(user, cwd);
+    // A release loads its classes in the order of their names.
+    const machines = sources
+      .flatMap(listConcreteClasses)
+      .toSorted((one, other) => compareText(one.getName() ?? '', other.getName() ?? ''))
+      .map((declaration) => this.#getChain(declaration))
+      .filter(({ base }) => base !== undefined && base !== 'RpcService');
+    const isBuiltIn = sources.some((file) => isAbsolute(this.#imports.getRuntimeModules(file).machine));
+    this.#fingerprints = new FingerprintReader(project, modules, machines, isBuiltIn);
+  }
+
+  get setup(): Setup {
+    return this.#fingerprints.setup;
   }
 
   /**
    * Returns the machines and services of a file, and classes that look like one: those that extend
    * StateMachine or RpcService, or have decorated members. Skips abstract classes, which are base classes of
    * others.
+   *
+   * @param writers Those of the {@link setup} of all projects.
    */
-  read(file: SourceFile): readonly ClassModel[] {
+  read(file: SourceFile, writers: readonly Writer[]): readonly ClassModel[] {
     const found: ClassModel[] = [];
-    for (const declaration of file.getClasses()) {
-      if (declaration.isAbstract()) continue;
+    for (const declaration of listConcreteClasses(file)) {
       const chain = this.#getChain(declaration);
-      const model = this.#readClass(declaration, chain);
+      const model = this.#readClass(declaration, chain, writers);
       if (chain.base || model.members.length > 0) found.push(model);
     }
     return [...found, ...this.#readExpressions(file)];
+  }
+
+  /** Checks the purity of a machine again. Returns the same object if the result is the same. */
+  updatePurity(file: SourceFile, model: ClassModel): ClassModel {
+    const declaration = file.getClasses().find((each) => each.getName() === model.name);
+    if (!declaration) return model;
+    const chain = this.#getChain(declaration);
+    const updated = {
+      ...model,
+      ...this.#purity.read(declaration, chain, getPublicMembers(chain, this.#members)),
+    };
+    return isDeepStrictEqual(updated, model) ? model : updated;
   }
 
   /** If the syntax of a base class cannot be followed, uses its type to find StateMachine or RpcService. */
@@ -72,7 +107,7 @@ export class ClassReader {
     return name === 'StateMachine' || name === 'RpcService' || name === 'Workflow' ? name : undefined;
   }
 
-  #readClass(declaration: ClassDeclaration, chain: ClassChain): ClassModel {
+  #readClass(declaration: ClassDeclaration, chain: ClassChain, writers: readonly Writer[]): ClassModel {
     const publicMembers = getPublicMembers(chain, this.#members);
     const kind = getKind(chain, publicMembers);
     const createReader = () => new TypeReader(declaration, this.#library, this.#origins, this.#imports);
@@ -108,7 +143,7 @@ export class ClassReader {
       admitsUsers: readAdmitsUsers(chain),
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
       evolution: readEvolution(chain, this.#imports, this.#locate),
-      code: chain.base ? this.#fingerprints.read(chain, { ...model, state }) : NO_CODE,
+      code: chain.base ? this.#fingerprints.read(chain, { ...model, state }, writers) : NO_CODE,
       ...(chain.base ? this.#purity.read(declaration, chain, publicMembers) : PURE),
     };
   }
@@ -157,6 +192,8 @@ export class ClassReader {
       });
   }
 }
+
+const listConcreteClasses = (file: SourceFile) => file.getClasses().filter((each) => !each.isAbstract());
 
 /** Returns the kind of a class by its base class, or else by its decorators. */
 function getKind({ base }: ClassChain, publicMembers: readonly PublicMember[]): ClassModel['kind'] {

@@ -23,8 +23,8 @@ import { createStored, type Stored } from './stored-text.js';
  * @throws Error If the bundler fails.
  */
 export function freeze({ builds: unsorted, id, name, number, root }: Application): KeptCode {
-  // Classes load in this order, which must not change when a file moves.
-  const builds = unsorted.toSorted((one, other) => compareText(getClassKey(one), getClassKey(other)));
+  // Classes load in this order, which must not change when a file moves. `ClassReader` assumes the same order.
+  const builds = unsorted.toSorted((one, other) => compareText(one.name, other.name));
   const { classes, externals, modules: compiled } = compile(builds, root);
   const modules = compiled.map(({ code, ...head }) => createStored(head, code));
   const descriptions = builds.map(describeClass);

@@ -4,7 +4,8 @@ import { relative } from 'pathe';
 import { ts } from 'ts-morph';
 import type { LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
-import { type GeneratedFile, UserProject } from '../project.js';
+import type { GeneratedFile } from '../project.js';
+import { UserProject } from '../user-project.js';
 import { hasField } from './migrations.js';
 import type { Build } from './plan.js';
 
@@ -179,10 +180,12 @@ export function checkMigrationTypes(
   const isReleased = releases.at(-1)?.code.fingerprint['migration'] === code.fingerprint['migration'];
   if (isReleased || !code.migrations?.some(({ by }) => by === 'self')) return [];
   const { position, ranges } = model.evolution.migrate!;
-  const { project } = new UserProject(tsconfig);
+  const user = new UserProject(tsconfig);
+  const { project } = user;
   project.createSourceFile(types.path, types.text, { overwrite: true });
-  return ranges.flatMap((range) => {
-    const file = project.addSourceFileAtPath(range.path);
+  const files = user.open(ranges.map(({ path }) => path));
+  return ranges.flatMap((range, at) => {
+    const file = files[at]!;
     return project
       .getProgram()
       .getSemanticDiagnostics(file)

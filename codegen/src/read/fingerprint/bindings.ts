@@ -21,6 +21,7 @@ export interface Route {
 export class Bindings {
   readonly checker: ts.TypeChecker;
   readonly #isBuiltIn: boolean;
+  readonly #modules = new Map<ts.Expression, ts.SourceFile | undefined>();
 
   /** @param isBuiltIn Whether the machine is part of Decoraft, and imports its layers by path. */
   constructor(checker: ts.TypeChecker, isBuiltIn: boolean) {
@@ -81,24 +82,32 @@ export class Bindings {
       return { kind: 'decoraft', name };
     }
     if (isBuiltin(specifier)) return { kind: 'global', name: `${specifier.replace('node:', '')}.${name}` };
-    route?.packages.add(getPackageName(specifier));
-    route?.files.add(importer);
-    // `export *` leaves no symbol on the way.
-    const files = new Set([this.findModule(module)]);
-    for (const file of files) {
-      if (file) route?.files.add(file);
-      for (const { exportClause, moduleSpecifier: next } of file?.statements.filter(ts.isExportDeclaration) ??
-        []) {
-        if (exportClause || !next || !ts.isStringLiteral(next)) continue;
-        route?.packages.add(getPackageName(next.text));
-        files.add(this.findModule(next));
-      }
-    }
+    if (route) this.#addRoute(module, route);
     return { kind: 'opaque', name, specifier, importer: importer.fileName };
   }
 
+  #addRoute(module: ts.StringLiteralLike, route: Route): void {
+    route.packages.add(getPackageName(module.text));
+    route.files.add(module.getSourceFile());
+    // `export *` leaves no symbol on the way.
+    const files = new Set([this.findModule(module)]);
+    for (const file of files) {
+      if (file) route.files.add(file);
+      for (const { exportClause, moduleSpecifier: next } of file?.statements.filter(ts.isExportDeclaration) ??
+        []) {
+        if (exportClause || !next || !ts.isStringLiteral(next)) continue;
+        route.packages.add(getPackageName(next.text));
+        files.add(this.findModule(next));
+      }
+    }
+  }
+
   findModule(specifier: ts.Expression): ts.SourceFile | undefined {
-    return this.checker.getSymbolAtLocation(specifier)?.declarations?.filter(isSource).find(ts.isSourceFile);
+    if (!this.#modules.has(specifier)) {
+      const declarations = this.checker.getSymbolAtLocation(specifier)?.declarations;
+      this.#modules.set(specifier, declarations?.filter(isSource).find(ts.isSourceFile));
+    }
+    return this.#modules.get(specifier);
   }
 }
 

@@ -8,7 +8,9 @@
  * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
  * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
- * - `loading.ts` finds code that changes a variable before any command runs.
+ * - `graph.ts` hashes some units with all that they reach.
+ * - `setup.ts` finds code that changes a variable or a library before any command runs. `loading.ts` lists the
+ *   candidates, and `effects.ts` excludes those that only compute a value.
  */
 import {
   hashSource,
@@ -17,7 +19,6 @@ import {
   toTableIndexPart,
   type Link,
 } from 'decoraft/internal/protocol';
-import { isAbsolute } from 'pathe';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
@@ -32,12 +33,13 @@ import {
 import type { ClassChain } from '../class-chain.js';
 import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
+import { type Closure, Graph, type Writer } from './graph.js';
 import { hasListAsEntityKey, hasListAsRowKey, listOptions, readIndexOptions } from './index-declarations.js';
-import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
-import { OpaqueModules } from './modules.js';
-import { hasEffects, unwrap } from './syntax.js';
-import { Unit, type UnitContext } from './unit.js';
+import type { OpaqueModules } from './modules.js';
+import { describeKept, type OwnSetup, Setup } from './setup.js';
+import { unwrap } from './syntax.js';
+import type { Unit, UnitContext } from './unit.js';
 
 /** The empty name stands for the constructor. */
 const HOOKS_WITHOUT_REF = ['', 'migrate', 'migrateRows'];
@@ -62,51 +64,44 @@ export const NO_CODE: CodeModel = {
   faults: [],
 };
 
-const NO_MODULES = { read: () => ({ hash: '', sources: {}, packages: [], fault: undefined }) };
-
-type Machine = Pick<MachineModel, 'members' | 'name' | 'runtime' | 'state'>;
-
-/** Some code, with all units that it reaches. */
-interface Closure {
-  readonly hash: string;
-  readonly units: readonly Unit[];
-  /** The fields of the machine among them. */
-  readonly fields: readonly string[];
-}
+type Machine = Pick<MachineModel, 'members' | 'name' | 'state'>;
 
 export class FingerprintReader {
-  readonly #project: Project;
-  readonly #modules: OpaqueModules;
+  readonly setup: Setup;
+  readonly #context: UnitContext;
 
-  constructor(project: Project) {
-    this.#project = project;
-    this.#modules = new OpaqueModules(project);
+  /**
+   * @param chains All machines of the project.
+   * @param isBuiltIn Whether they are part of Decoraft.
+   */
+  constructor(project: Project, modules: OpaqueModules, chains: readonly ClassChain[], isBuiltIn: boolean) {
+    this.#context = {
+      bindings: new Bindings(project.getTypeChecker().compilerObject, isBuiltIn),
+      members: new Members([], { members: [], name: undefined }),
+      modules,
+      options: project.getCompilerOptions(),
+    };
+    this.setup = new Setup(chains.map(listClasses), this.#context);
   }
 
-  read({ classes }: ClassChain, machine: Machine): CodeModel {
-    const members = new Members(
-      classes.map(({ compilerNode }) => compilerNode),
-      machine,
-    );
-    const bindings = new Bindings(
-      this.#project.getTypeChecker().compilerObject,
-      isAbsolute(machine.runtime.machine),
-    );
-    const context = { bindings, members, options: this.#project.getCompilerOptions() };
-    const writers = new Graph({ ...context, modules: NO_MODULES }).listWriters();
-    const graph = new Graph({ ...context, modules: this.#modules }, writers);
+  /** @param writers Those of the whole application, which may have several projects. */
+  read(chain: ClassChain, machine: Machine, writers: readonly Writer[]): CodeModel {
+    const { bindings } = this.#context;
+    const members = new Members(listClasses(chain), machine);
+    const graph = new Graph({ ...this.#context, members }, writers);
+    const own = this.setup.readOwn(members.classes[0]!.getSourceFile());
     const parts = listParts(machine, members, graph);
     const migrate = graph.close([...members.find('migrate'), ...members.find('migrateRows')]);
     const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
     const modules = units.flatMap((unit) => unit.modules);
-    const whole = closeClass(members, graph);
+    const whole = addSetup(closeClass(members, graph), own, this.setup);
     const allUnits = [...units, ...whole.units];
     const packages = new Set([
       ...[...allUnits, ...modules].flatMap((each) => [...each.packages]),
       ...graph.bases.packages,
     ]);
     const files = new Set([
-      ...members.classes.map((node) => node.getSourceFile()),
+      ...[...members.classes, ...own.kept].map((node) => node.getSourceFile()),
       ...allUnits.flatMap((unit) => [...unit.files]),
     ]);
     const sources = [...files]
@@ -131,7 +126,9 @@ export class FingerprintReader {
       misnamedCalls: allUnits.flatMap(({ misnamedCalls }) => misnamedCalls),
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
       indexed: Object.fromEntries(
-        [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),
+        [...parts].flatMap(([name, closure]) =>
+          name.startsWith(INDEX_PART) ? [[name, listFields(closure)]] : [],
+        ),
       ),
       queries: whole.hash,
       defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
@@ -146,6 +143,10 @@ export class FingerprintReader {
     };
   }
 }
+
+const listFields = ({ nodes }: Closure) => [...nodes].filter(ts.isPropertyDeclaration).map(getName);
+
+const listClasses = ({ classes }: ClassChain) => classes.map(({ compilerNode }) => compilerNode);
 
 /** A part that an earlier fingerprint lacks is an addition, so all that acts on its own is in `hooks`. */
 function listParts(
@@ -232,8 +233,17 @@ function usesThis(node: ts.Node): boolean {
 function closeClass(members: Members, graph: Graph): Closure {
   const names = [...new Set(members.all.map(getName))].toSorted();
   const roots = names.map((name) => members.find(name).flatMap((node) => [node, ...listOptions(node)]));
-  const closure = graph.close(...roots, ...graph.listLibrarySetup().map((node) => [node]));
+  const closure = graph.close(...roots);
   return { ...closure, hash: digest(members.className, names, closure.hash) };
+}
+
+/** A release also runs the code that no member reaches while it loads, and fails if that code throws. */
+function addSetup(whole: Closure, { kept, steps }: OwnSetup, setup: Setup): Closure {
+  const others = steps.filter((step) => !whole.nodes.has(step)).map((step) => setup.close(step));
+  const rows = [...others.map(({ hash }) => hash), ...kept.map(describeKept)];
+  if (rows.length === 0) return whole;
+  const units = new Set([whole, ...others].flatMap((closure) => closure.units));
+  return { ...whole, hash: digest(whole.hash, rows), units: [...units] };
 }
 
 /** Returns each link once. It is logged if any code that can affect the state makes the call. */
@@ -295,96 +305,4 @@ function readPartitions(members: Members) {
   const isLiteral = text === 'true' || text === 'false';
   const misuses: Misuse[] = isLiteral ? [] : [{ code: 'partitioned-literal', member: PARTITIONED_PART }];
   return { misuses, parts: text === 'true' ? { [PARTITIONED_PART]: text } : undefined };
-}
-
-/** Code that runs at load time, with the variables that it reaches. */
-interface Writer {
-  readonly node: ts.Node;
-  readonly variables: readonly ts.Node[];
-}
-
-/** The units of one machine, and the references between them. */
-class Graph {
-  /** The imports that lead to the base classes. */
-  readonly bases = { files: new Set<ts.SourceFile>(), packages: new Set<string>() };
-  readonly #context: UnitContext;
-  readonly #units = new Map<ts.Node, Unit>();
-  readonly #writers: readonly Writer[];
-
-  constructor(context: UnitContext, writers: readonly Writer[] = []) {
-    this.#context = context;
-    this.#writers = writers;
-  }
-
-  listWriters(): readonly Writer[] {
-    const { bindings, members } = this.#context;
-    const steps = listLoadSteps(members.classes[0]!.getSourceFile(), bindings);
-    return steps
-      .filter((node) => !members.isClass(node))
-      .map((node) => {
-        // The statements of an imported file are steps of their own.
-        if (ts.isImportDeclaration(node)) return { node, variables: [] };
-        const reached = new Set([node]);
-        for (const each of reached) for (const next of this.#getUnit(each).references) reached.add(next);
-        return { node, variables: [...reached].slice(1).filter((each) => isMutable(each, bindings.checker)) };
-      });
-  }
-
-  /** Returns the code that uses a package at load time. It may change a setting of any package. */
-  listLibrarySetup(): readonly ts.Node[] {
-    const steps = this.#writers.map(({ node }) => node);
-    return steps.filter((node) => this.close([node]).units.some(({ modules }) => modules.length > 0));
-  }
-
-  /** Returns the `extends` expressions that do more than name a class with sources. */
-  listMixins(): readonly ts.Node[] {
-    const { bindings, members } = this.#context;
-    const clauses = members.classes
-      .filter((node) => !node.getSourceFile().isDeclarationFile)
-      .flatMap(({ heritageClauses = [] }) => heritageClauses);
-    return clauses
-      .filter(({ token }) => token === ts.SyntaxKind.ExtendsKeyword)
-      .flatMap(({ types }) => types)
-      .filter(({ expression }) => {
-        const base = bindings.resolve(expression, this.bases);
-        return base?.kind === 'source' ? !members.isClass(base.declarations[0]!) : base?.kind !== 'decoraft';
-      });
-  }
-
-  /** Numbers the units in the order in which they are reached, so that their names and files do not matter. */
-  close(...roots: readonly (readonly ts.Node[])[]): Closure {
-    const numbers = new Map<ts.Node, number>();
-    const reach = (node: ts.Node): number => numbers.get(node) ?? numbers.set(node, numbers.size).size - 1;
-    const rows: unknown[] = roots.map((nodes) => nodes.map(reach));
-    const units: Unit[] = [];
-    for (const node of numbers.keys()) {
-      const unit = this.#getUnit(node);
-      units.push(unit);
-      rows.push(unit.hash, unit.references.map(reach));
-      for (const file of unit.files) file.statements.filter(hasEffects).forEach(reach);
-      if (units.length < numbers.size) continue;
-      rows.push(this.#listLeaked(units).map((member) => [getName(member), reach(member)]));
-      for (const writer of this.#writers)
-        if (writer.variables.some((variable) => numbers.has(variable))) rows.push(reach(writer.node));
-    }
-    if (units.some(({ readsFunctionName }) => readsFunctionName))
-      rows.push(
-        this.#context.members.className,
-        units.map(({ variableNames }) => variableNames),
-      );
-    const fields = [...numbers.keys()].filter(ts.isPropertyDeclaration).map(getName);
-    return { hash: digest(rows), units, fields };
-  }
-
-  #listLeaked(units: readonly Unit[]): readonly ts.ClassElement[] {
-    if (!units.some(({ leaksMachine }) => leaksMachine)) return [];
-    return this.#context.members.listReachable((name) =>
-      units.some(({ names }) => names.has(name) || names.has('*')),
-    );
-  }
-
-  #getUnit(node: ts.Node): Unit {
-    if (!this.#units.has(node)) this.#units.set(node, new Unit(node, this.#context));
-    return this.#units.get(node)!;
-  }
 }

@@ -14,35 +14,49 @@ export interface OpaqueModule {
   /** See `CodeModel`. */
   readonly sources: Sources;
   readonly packages: readonly string[];
+  /** The names of its packages and the paths of its other files. Modules that share one may share settings. */
+  readonly libraries: readonly string[];
+  /** Whether it is a library of schemas, such as Zod. These implement Standard Schema. */
+  readonly hasSchemas: boolean;
   readonly fault: string | undefined;
 }
 
 const INSTALLED = '/node_modules/';
 
 interface ReadModule extends OpaqueModule {
-  /** Set for an installed package. Returns whether its version and its files are unchanged. */
-  readonly isCurrent?: (() => boolean) | undefined;
+  /** Returns whether its version and its files are unchanged. */
+  readonly isCurrent: () => boolean;
 }
 
-const modulesByProject = new WeakMap<object, Map<string, ReadModule>>();
-
-/** The modules of one run of the generator. */
+/** Reads each module once, for all runs of a generator. */
 export class OpaqueModules {
-  readonly #known: Map<string, ReadModule>;
+  /** By the specifier, and the manifest of its package or else the importing directory. */
+  readonly #known = new Map<string, ReadModule>();
+  /** The keys of {@link #known}, by the importing file and the specifier. */
+  readonly #keys = new Map<string, string>();
 
-  /** @param project Later runs with this project read only those installed packages again that have changed. */
-  constructor(project: object) {
-    const earlier = [...(modulesByProject.get(project) ?? [])];
-    this.#known = new Map(earlier.filter(([, module]) => module.isCurrent?.()));
-    modulesByProject.set(project, this.#known);
+  /** Forgets the modules that have changed. Returns whether there were any. */
+  refresh(): boolean {
+    this.#keys.clear();
+    const stale = [...this.#known].filter(([, module]) => !module.isCurrent());
+    for (const [key] of stale) this.#known.delete(key);
+    return stale.length > 0;
   }
 
   /** @param importer An absolute path. */
   read(specifier: string, importer: string): OpaqueModule {
-    const key = `${dirname(importer)} ${specifier}`;
+    const use = `${importer} ${specifier}`;
+    const key =
+      this.#keys.get(use) ?? `${specifier} ${findManifest(specifier, importer) ?? dirname(importer)}`;
+    this.#keys.set(use, key);
     if (!this.#known.has(key)) this.#known.set(key, readModule(specifier, importer));
     return this.#known.get(key)!;
   }
+}
+
+function findManifest(specifier: string, importer: string): string | undefined {
+  if (specifier.startsWith('.')) return undefined;
+  return findNearest(importer, `node_modules/${getPackageName(specifier)}/package.json`);
 }
 
 function readModule(specifier: string, importer: string): ReadModule {
@@ -56,8 +70,12 @@ function readModule(specifier: string, importer: string): ReadModule {
         ...paths.map((path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs),
       ].join();
     const stamp = readStamp();
-    const hashes = paths.map((path) => {
-      const text = readFileSync(path, 'utf8');
+    const texts = paths.map((path) => readFileSync(path, 'utf8'));
+    const libraries = paths.map((path) =>
+      path.includes(INSTALLED) ? getPackageName(path.split(INSTALLED).at(-1)!) : path,
+    );
+    const hashes = paths.map((path, at) => {
+      const text = texts[at]!;
       return digest(
         path.includes(INSTALLED)
           ? text
@@ -69,17 +87,21 @@ function readModule(specifier: string, importer: string): ReadModule {
       hash: digest([...new Set(hashes)]),
       sources: Object.fromEntries(names.map((name) => [name, readSource(name, importer)])),
       packages,
+      libraries: [...new Set(libraries)],
+      hasSchemas: texts.some((text, at) => libraries[at] === libraries[0] && text.includes('~standard')),
       fault: undefined,
-      isCurrent: own.length === 0 ? () => readStamp() === stamp : undefined,
+      isCurrent: () => readStamp() === stamp,
     };
   } catch (thrown) {
-    return { hash: '', sources: {}, packages: [], fault: getErrorMessage(thrown) };
+    const fault = getErrorMessage(thrown);
+    const isCurrent = (): boolean => readModule(specifier, importer).fault === fault;
+    return { hash: '', sources: {}, packages: [], libraries: [], hasSchemas: false, fault, isCurrent };
   }
 }
 
 /** Returns the current value for a key of `CodeModel.sources`; empty if the file or package is gone. */
 export function readSource(source: string, importer: string): string {
   if (isAbsolute(source)) return existsSync(source) ? hashSource(readFileSync(source, 'utf8')) : '';
-  const manifest = findNearest(importer, `node_modules/${source}/package.json`);
+  const manifest = findManifest(source, importer);
   return (manifest && (JSON.parse(readFileSync(manifest, 'utf8')) as { version?: string }).version) ?? '';
 }

@@ -47,6 +47,14 @@ export function unwrap(node: ts.Node): ts.Node {
   return isBranch && node.statements.length === 1 ? node.statements[0]! : node;
 }
 
+/** Returns the `a` of `a.b[c]().d`. */
+export function findRoot(expression: ts.Node): ts.Node {
+  const node = unwrap(expression);
+  const isChained =
+    ts.isPropertyAccessExpression(node) || ts.isElementAccessExpression(node) || ts.isCallExpression(node);
+  return isChained ? findRoot(node.expression) : node;
+}
+
 /** Returns all that a node says besides its children. */
 export function getLabel(node: ts.Node): string {
   const kind = KIND_NAMES.get(node.kind)!;

@@ -3,12 +3,14 @@ import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import type { MisnamedCall, ServiceUse } from '../../model.js';
 import { findMisnamedCall, findMisnamedService, findRegistration } from '../name-reader.js';
+import { changesFirstArgument } from '../purity/mutations.js';
+import { findAssignment } from '../purity/syntax.js';
 import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
 import type { OpaqueModule, OpaqueModules } from './modules.js';
 import { readServiceMethods, readServiceNames } from './service-uses.js';
-import { findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
+import { findRoot, findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
 
 /** The methods of a workflow whose first argument is the class of a receiver. */
 const MACHINE_STEPS = new Set(['call', 'query', 'child']);
@@ -16,12 +18,12 @@ const MACHINE_STEPS = new Set(['call', 'query', 'child']);
 export interface UnitContext {
   readonly bindings: Bindings;
   readonly members: Members;
-  readonly modules: Pick<OpaqueModules, 'read'>;
+  readonly modules: OpaqueModules;
   readonly options: ts.CompilerOptions;
 }
 
 /**
- * One member of a machine, or one declaration or statement at the top level of a file. Its hash has neither
+ * One member of a machine, one static member, or one declaration or statement at the top level of a file. Its hash has neither
  * types nor the names of variables and methods: locals have numbers, and other units are {@link references}.
  */
 export class Unit implements Route {
@@ -41,6 +43,10 @@ export class Unit implements Route {
   readonly receiverNames: string[] = [];
   readonly misnamedCalls: MisnamedCall[] = [];
   readonly serviceUses: ServiceUse[] = [];
+  /** The functions and classes to whose properties it assigns, as in `Money.prototype.round = …`. */
+  readonly patched: ts.Node[] = [];
+  /** Whether it assigns to a property of a global. */
+  patchesGlobal = false;
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
   /** Whether it reads the `name` of a function or class, so that {@link variableNames} matter. */
@@ -68,8 +74,9 @@ export class Unit implements Route {
   readonly #write = (wrapped: ts.Node): void => {
     const node = unwrap(wrapped);
     this.#noteReflection(node);
+    this.#notePatch(node);
     if (this.#context.members.isWorkflow) this.#noteServices(node);
-    if (isIgnored(node) || this.#writeForMachine(node)) return;
+    if (isIgnored(node) || this.#writeForMachine(node) || this.#writeStatic(node)) return;
     const { bindings, options } = this.#context;
     const name = getPropertyName(node);
     if (name !== undefined) return this.#writeName(name);
@@ -109,6 +116,49 @@ export class Unit implements Route {
     const isCalled = ts.isCallExpression(node.parent) && node.parent.expression === node;
     if (isCalled || isMachine(unwrap(node.expression))) this.names.add('*');
     this.leaksMachine ||= members.isThis(node.expression);
+  }
+
+  #notePatch(node: ts.Node): void {
+    const isMember = ts.isPropertyAccessExpression(node) || ts.isElementAccessExpression(node);
+    const changed =
+      ts.isCallExpression(node) && changesFirstArgument(node)
+        ? node.arguments[0]
+        : isMember && findAssignment(node) && node;
+    const owner =
+      changed && !ts.isCallExpression(changed) && this.#context.bindings.resolve(findRoot(changed));
+    if (!owner) return;
+    this.patchesGlobal ||= owner.kind === 'global';
+    if (owner.kind === 'source')
+      this.patched.push(
+        ...owner.declarations.filter((each) => !ts.isSourceFile(each) && findTopLevel(each) === each),
+      );
+  }
+
+  /** Writes a static member of a class other than the machine, without the other members of that class. */
+  #writeStatic(node: ts.Node): boolean {
+    if (!ts.isPropertyAccessExpression(node)) {
+      const owner = this.#findStaticThis(node);
+      if (owner) this.#refer([owner]);
+      return false;
+    }
+    const receiver = unwrap(node.expression);
+    const binding = this.#context.bindings.resolve(receiver, this);
+    const owner = binding?.kind === 'source' ? binding.declarations[0] : this.#findStaticThis(receiver);
+    if (!owner || !ts.isClassDeclaration(owner) || !ts.isSourceFile(owner.parent)) return false;
+    if (owner === this.#root || ts.getDecorators(owner) || receiver.kind === ts.SyntaxKind.SuperKeyword)
+      return false;
+    const found = owner.members.filter(
+      (each) => isStatic(each) && !isIgnored(each) && getName(each) === node.name.text,
+    );
+    if (found.length > 0) this.#refer(found);
+    return found.length > 0;
+  }
+
+  /** If the unit is a static member of such a class, returns the class for a `this` or `super`. */
+  #findStaticThis({ kind }: ts.Node): ts.Node | undefined {
+    if (kind !== ts.SyntaxKind.ThisKeyword && kind !== ts.SyntaxKind.SuperKeyword) return undefined;
+    const { parent } = this.#root;
+    return isStatic(this.#root) && !this.#context.members.isClass(parent) ? parent : undefined;
   }
 
   #noteServices(node: ts.Node): void {

@@ -1,4 +1,4 @@
-import { type ClassDeclaration, Node, type Project, type SourceFile, ts } from 'ts-morph';
+import { type ClassDeclaration, Node, ts } from 'ts-morph';
 import type {
   AllowanceModel,
   DecoratorName,
@@ -7,6 +7,7 @@ import type {
   ImpurityModel,
   HopModel,
 } from '../../model.js';
+import type { UserProject } from '../../user-project.js';
 import { type ClassChain, getMemberName, type PublicMember } from '../class-chain.js';
 import { type LocateNode, locateNodeFrom } from '../positions.js';
 import { GlobalPaths } from './impure-apis.js';
@@ -52,10 +53,12 @@ export class PurityReader {
   readonly #changes: MutationFinder;
   readonly #variables: Variables;
   readonly #locate: LocateNode;
-  readonly #files = new Map<SourceFile, readonly ts.SourceFile[]>();
+  readonly #user: UserProject;
 
   /** @param cwd Directory that positions are relative to. */
-  constructor(project: Project, cwd: string) {
+  constructor(user: UserProject, cwd: string) {
+    const { project } = user;
+    this.#user = user;
     this.#symbols = new Symbols(project);
     this.#summarizer = new Summarizer(
       this.#symbols,
@@ -74,11 +77,13 @@ export class PurityReader {
     publicMembers: readonly PublicMember[],
   ): PurityModel {
     const machine = classes.map(({ compilerNode }) => compilerNode);
+    const files = this.#user
+      .listReached(declaration.getSourceFile().compilerNode)
+      .filter((file) => this.#symbols.isUserCode(file));
     const options: TraversalOptions = {
       symbols: this.#symbols,
       getSummary: (code): Summary => this.#summarizer.summarize(code),
-      getFaults: ({ node, target }) =>
-        this.#variables.getFaults(target, node, this.#getFilesReachedFrom(declaration.getSourceFile())),
+      getFaults: ({ node, target }) => this.#variables.getFaults(target, node, files),
       shouldSkip: () => false,
     };
     const entries = [...getEntries(machine, publicMembers)];
@@ -183,22 +188,6 @@ export class PurityReader {
   #createHop({ declaration, name }: Hop): HopModel {
     const named = (declaration as { readonly name?: ts.Node }).name;
     return { name, position: this.#locate(named ?? declaration) };
-  }
-
-  /** Returns a file and the user's files that it imports, directly or not. */
-  #getFilesReachedFrom(source: SourceFile): readonly ts.SourceFile[] {
-    let files = this.#files.get(source);
-    if (!files) {
-      const found = new Set([source]);
-      for (const file of found) {
-        for (const next of file.getReferencedSourceFiles()) {
-          if (this.#symbols.isUserCode(next.compilerNode)) found.add(next);
-        }
-      }
-      files = [...found].map(({ compilerNode }) => compilerNode);
-      this.#files.set(source, files);
-    }
-    return files;
   }
 }
 

@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: 'e1e09ec8f636',
+  id: '2dab4cc4a890',
   number: 1,
   externals: {
     'decoraft': external0,

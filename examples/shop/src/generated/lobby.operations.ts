@@ -13,7 +13,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Lobby', {
-    id: 'c8ab9587ab23',
+    id: '472549eda1ce',
     fingerprint: {
       access: 'a0299de8af90',
       'command join': 'c91c8ebc7f8d',
@@ -21,7 +21,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       'field messages': '02d9d3d3dac6',
       'field visitors': '8dd1c3c9f35b',
       hooks: 'fe278a1f2530',
-      bundle: '7d12c775656e',
+      bundle: '356e8e0fcf63',
     },
   }),
   sources: {

@@ -16,11 +16,11 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Show', {
-    id: '774f6b771ce2',
+    id: '033f1beb3b9b',
     fingerprint: {
       access: 'a0299de8af90',
       'command expire': 'c8a9aa08b74e',
-      'command hold': 'e59e72872d43',
+      'command hold': 'b7c9f047808f',
       'command lock': 'e10c10d0c7c2',
       'command release': '136f2463115d',
       'command sell': '884c013e26c3',
@@ -28,7 +28,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       'field holds': '8dd1c3c9f35b',
       'field sold': '1820c4e8f66d',
       hooks: 'ae5b485aebb2',
-      bundle: '8c90489168b4',
+      bundle: '43552cb9b85c',
     },
   }),
   sources: {

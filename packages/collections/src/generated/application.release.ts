@@ -55,8 +55,8 @@ import { read as part_a59975e72dcb } from '../releases/parts/value-class.a59975e
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
-  id: 'd076d926a0dd',
-  number: 1,
+  id: '6b81c7e31499',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,

@@ -21,8 +21,8 @@ import { Application } from '../state-machine/index.js';
 
 export const application: Application = new Application({
   name: 'decoraft',
-  id: 'df2eee0e7163',
-  number: 1,
+  id: '665f2fee396d',
+  number: 2,
   externals: {
     '../base/index.js': external0,
     '../protocol/index.js': external1,

@@ -23,10 +23,10 @@ export const BUNDLES: readonly Mutation[] = [
   {
     name: 'bundles: the setup of a library needs no release',
     file: 'codegen/src/read/fingerprint/fingerprint-reader.ts',
-    find: ', ...graph.listLibrarySetup().map((node) => [node])',
+    find: '...others.map(({ hash }) => hash), ',
     replace: '',
-    test,
-    title: 'the helper of a new query',
+    test: 'codegen/test/fingerprint.test.ts',
+    title: 'code that loads anywhere',
   },
   {
     name: 'bundles: a new query does not start the switch',

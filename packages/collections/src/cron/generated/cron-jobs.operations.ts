@@ -21,7 +21,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('CronJobs', {
-    id: '16676af1748f',
+    id: '73264fd6c07a',
     fingerprint: {
       'command advance': '6e6277ac5bcc',
       'command define': 'dc7b440f3012',
@@ -35,7 +35,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       'field lastToken': '731e8a229f21',
       'field totals': '8dd1c3c9f35b',
       hooks: '188a2062008d',
-      bundle: '9080f710af0a',
+      bundle: '90ea7c256d69',
     },
   }),
   isBuiltIn: true,

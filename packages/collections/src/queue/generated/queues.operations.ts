@@ -38,7 +38,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Queues', {
-    id: '819a2b39b810',
+    id: '3368166f9509',
     fingerprint: {
       'command acknowledge': 'b9db5fc2586e',
       'command configure': '8e54f4600509',
@@ -72,7 +72,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       'field tasks': '8dd1c3c9f35b',
       'field waiters': '401f1a4ea17b',
       hooks: '939e2716dce6',
-      bundle: 'c6d1c4470020',
+      bundle: '368d5a938ac1',
     },
   }),
   isBuiltIn: true,

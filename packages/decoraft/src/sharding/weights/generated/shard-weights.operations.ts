@@ -13,7 +13,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('ShardWeights', {
-    id: 'd8433093f088',
+    id: '7b5836566842',
     fingerprint: {
       'command removeWeight': 'bb2cc842f05f',
       'command setWeight': '592860cf1d05',
@@ -21,7 +21,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
       'field version': '731e8a229f21',
       'field weights': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      bundle: '123af1230927',
+      bundle: '503c98d80e9b',
     },
   }),
   isBuiltIn: true,
