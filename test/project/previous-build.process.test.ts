@@ -67,7 +67,7 @@ it('the previous build names the rollback, and starts node by node after it', { 
     'the node refuses',
     () => !early.isRunning && early.output.includes('`npx decoraft rollback --force`'),
   );
-  expect(await decoraft('rollback')).toMatch(/till: release 2 → 1.*receipts.*Nothing was changed/s);
+  expect(await decoraft('rollback')).toMatch(/: release 2 → 1.*till: .*receipts.*Nothing was changed/s);
   expect(await till.run('sell')).toBe('wrong');
   expect(await decoraft('rollback --force')).toContain('Rolled back');
   for (const id of 'cba') {

@@ -312,7 +312,7 @@ async function changeCode(node: DecoraftNode, cluster: Cluster): Promise<void> {
 
 async function rollBackAndErase(node: DecoraftNode, cluster: Cluster): Promise<void> {
   const admin = new ClusterAdmin({ addresses: [node.address], secret: SECRET });
-  await admin.rollBack({ machines: ['journal'] });
+  await admin.rollBack({ application: 'journal' });
   await getJournal(cluster).write('rolled back');
   await admin.rollBack({ to: 'newest' });
   await using user = await signIn(node, {

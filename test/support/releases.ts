@@ -1,5 +1,6 @@
 /** Connects classes as `decoraft release` would, so that one file can hold several builds. */
 import {
+  BUNDLE_PART,
   type Code,
   encodeOperationTable,
   type Fingerprint,
@@ -34,6 +35,19 @@ export function defineMigration(
   const earlier =
     code?.migrations?.map((each) => (each.by === 'self' ? { ...each, by: code.id } : each)) ?? [];
   define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }]);
+}
+
+/** Makes classes one release of an application. Must precede the definition of their next release. */
+export function joinRelease(application: string, release: number, ...types: readonly Class[]): void {
+  const id = `${application}-${release}`;
+  for (const type of types) {
+    const { table, ...facts } = getDefinition(type);
+    const fingerprint = { ...table.code?.fingerprint, [BUNDLE_PART]: id };
+    defineOperations(type, table, {
+      ...facts,
+      code: { ...table.code, application, id, release, fingerprint },
+    });
+  }
 }
 
 /** Returns every version of each machine of a replica, the oldest first. A leader only offers the newest. */

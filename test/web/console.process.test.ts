@@ -154,7 +154,7 @@ describe('the service of the console', () => {
     const service = new ConsoleServiceClient(later(await connect([address])).node(address), CONSOLE_SERVICE);
     await expect
       .poll(() => service.versions('main'))
-      .toMatchObject({ machines: [{ running: 1, waiting: 2, blockedBy: ['a'] }] });
+      .toMatchObject({ applications: [{ running: 1, waiting: 2, blockedBy: ['a'] }] });
   });
 });
 

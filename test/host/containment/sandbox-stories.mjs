@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { callGuard, noopLogger, runUserCode } from 'decoraft/internal/base';
+import { callGuard, noopLogger, runUserCode, withoutTimeLimit } from 'decoraft/internal/base';
 import { openProcessSandbox } from 'decoraft/internal/sandbox';
 
 const [story, directory] = process.argv.slice(2);
@@ -58,6 +58,14 @@ const STORIES = {
       globalThis.gc();
       return poll();
     });
+  },
+  loading() {
+    const start = process.cpuUsage();
+    const load = () => {
+      while (process.cpuUsage(start).user < 200_000) poll();
+      return 'loaded';
+    };
+    return run(() => withoutTimeLimit(() => runUserCode(load)));
   },
   async debugged() {
     const worker = new Worker(DEBUGGER, { eval: true, execArgv: [] });

@@ -25,6 +25,10 @@ it('a long garbage collection does not fail a call', async () => {
   });
 });
 
+it('the time for loading a release does not count', async () => {
+  expect((await tell('loading')).result).toEqual({ kind: 'returned', value: 'loaded' });
+});
+
 it('a call at a breakpoint is neither failed nor started again', async () => {
   expect((await tell('debugged', '--inspect=127.0.0.1:0')).result).toEqual({ kind: 'returned', value: 1 });
 });

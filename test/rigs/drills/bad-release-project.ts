@@ -11,7 +11,7 @@ export const FEES = [
 
 /** @param collector The code for the account that receives the fee. */
 const createAccount = (collector: string): string => `
-import { cmd, qry, ref, StateMachine, table } from 'decoraft';
+import { cmd, qry, ref, signal, StateMachine, type Steps, table, Workflow, workflow } from 'decoraft';
 
 export class Account extends StateMachine {
   private cents = 0;
@@ -33,11 +33,23 @@ export class Account extends StateMachine {
 }
 `;
 
+/** Its result shows the release that has run it. */
+const QUOTE = `
+export class Quote extends Workflow {
+  @workflow *run(cents: number): Steps<number> {
+    yield* this.receive(this.accept, { timeoutMs: 86_400_000 });
+    return ${FEES[0]};
+  }
+
+  @signal accept(): void {}
+}
+`;
+
 const NODE = `
 import { entities, startNode } from 'decoraft/server';
-import { Account } from './generated/operations.js';
+import { Account, Quote } from './generated/operations.js';
 
-await startNode({ machines: { accounts: entities(Account) }, placement: {}, ...readArguments() });
+await startNode({ machines: { accounts: entities(Account), quotes: entities(Quote) }, placement: {}, ...readArguments() });
 
 function readArguments() {
   const [id, dataDir, peers = ''] = process.argv.slice(2);
@@ -48,5 +60,9 @@ function readArguments() {
 /** @param hasTransfers Whether each account pays its fees to a partner: 0 to 1, 1 to 0, 2 to 3, and so on. */
 export function createProject(hasTransfers: boolean): Project {
   const collector = hasTransfers ? "ref.asSystem(Account, 'accounts', String(Number(this.key) ^ 1))" : 'this';
-  return new Project({ [SOURCE]: createAccount(collector), 'src/node.ts': NODE });
+  return new Project({
+    'package.json': '{ "name": "bank", "type": "module" }',
+    [SOURCE]: createAccount(collector) + QUOTE,
+    'src/node.ts': NODE,
+  });
 }

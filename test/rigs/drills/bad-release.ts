@@ -2,7 +2,7 @@
  * `npm run drill -- bad-release [--accounts 100000]`: three processes with a split group receive a release
  * that rounds wrongly for one account in 300, under load. Then the commands of
  * `docs/operations/bad-release.md` run, word for word. No call may fail, and every balance must equal a
- * model.
+ * model. Runs of a workflow wait across the releases, and must end with the code that they began with.
  *
  * `--split-late` splits while the bad release runs. Each replay then repeats that split, which takes minutes.
  * `--transfers` pays each fee to another account, in one transaction. Such a group cannot be split.
@@ -98,6 +98,22 @@ class Load {
     deepStrictEqual({ account, ...stored }, { account, cents, fees: this.#sumFees(getPartner(account)) });
   }
 
+  startQuote(id: string): Promise<unknown> {
+    return this.#openQuote(id).run('start', getAmount(BUSY));
+  }
+
+  async assertQuote(id: string, fee: number): Promise<void> {
+    const quote = this.#openQuote(id);
+    const readFee = async () => (await quote.read<{ result?: number }>('status')).result;
+    await quote.run('accept');
+    await until(`the quote ${id} has ended`, async () => (await readFee()) !== undefined);
+    deepStrictEqual({ id, fee: await readFee() }, { id, fee });
+  }
+
+  #openQuote(id: string): Caller {
+    return Caller.entities(this.#client, 'quotes', { timeoutMs }).get(id);
+  }
+
   #sumFees(payer: number): number {
     return this.counts[payer]! * Math.round(getAmount(payer) / 300);
   }
@@ -153,9 +169,11 @@ async function deploy(release: number): Promise<void> {
 async function causeDamage(load: Load): Promise<void> {
   if (!values['split-late'] && !values.transfers) await splitGroup();
   await forAllAccounts((account) => load.deposit(account));
+  await load.startQuote('good');
   project.replace(SOURCE, FEES[0], FEES[1]);
   await shell('npx decoraft release');
   await deploy(2);
+  await load.startQuote('bad');
   await Promise.all([
     values['split-late'] && splitGroup(),
     forAllAccounts((account) => load.deposit(account)),
@@ -192,12 +210,13 @@ async function awaitRelease(release: number): Promise<void> {
 
 async function runsRelease(group: ClusterAdmin, release: number): Promise<boolean> {
   const { view } = await group.survey();
-  return view.machines.some((machine) => machine.name === 'accounts' && machine.release === release);
+  return view.applications.some((each) => each.application === 'bank' && each.release === release);
 }
 
 async function followPage(load: Load): Promise<void> {
   const damaged = accounts.filter((account) => paysWrongFee(account) || paysWrongFee(getPartner(account)));
   await Promise.all([followStep(1), measureRollback(load)]);
+  await load.startQuote('rolled-back');
   const listed = (await followStep(2)).match(/^accounts\/.*/gm);
   deepStrictEqual(listed, damaged.map((account) => `accounts/${account}`).toSorted());
   load.isRepairing = true;
@@ -211,6 +230,12 @@ async function followPage(load: Load): Promise<void> {
   project.replace(SOURCE, FEES[1], FEES[2]);
   match(await followStep(5), /^No key differs/);
   await deploy(3);
+  await Promise.all([
+    load.assertQuote('good', 11),
+    load.assertQuote('bad', 10),
+    load.assertQuote('rolled-back', 11),
+  ]);
+  report('Each waiting run has ended with the code of its own release.');
 }
 
 async function drill(): Promise<void> {

@@ -111,6 +111,15 @@ test.each(seeds(1))('faults and erasures tear no transaction: seed %i', { tags: 
   ),
 );
 
+test('a deployment with a failing migration switches no class', async () => {
+  const { counts, violation } = await new Swarm(
+    1,
+    'linked-rollbacks nodes=1 clients=1 thinkMs=150 durationMs=6000',
+  ).run();
+  expect(violation).toBeUndefined();
+  expect(counts['linked-rollbacks.failed-migration']).toBe(1);
+});
+
 test('repairs, erasures and rollbacks keep linked entities together', async () => {
   const focus = 'transactions repairs erasures linked-rollbacks nodes=1 clients=2 thinkMs=80 durationMs=2000';
   const { counts, violation } = await new Swarm(1, focus).run();

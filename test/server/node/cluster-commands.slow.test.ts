@@ -67,7 +67,7 @@ async function startCluster(ids: readonly string[], options: Partial<NodeOptions
   const nodes = await Promise.all(ids.map((id) => startOne({ id, peers, ...options })));
   vi.stubEnv('DECORAFT_SECRET', secret);
   vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
-  await eventually('status').toMatch(/^0: ID +ADDRESS.*leader.*users \(release 1\).*Healthy/s);
+  await eventually('status').toMatch(/^0: ID +ADDRESS.*leader.*runs release 1: users.*Healthy/s);
   return nodes;
 }
 

@@ -52,7 +52,10 @@ it('a replica reports the line of a bug in a migration', () => {
   );
   replica.register('account', new New());
   const machines = listVersions(replica).toSorted((one, other) => one.version - other.version);
-  Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 1, 0));
+  for (const machine of machines)
+    Array.from(
+      replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines: [machine] }, 1, 0),
+    );
   expect(bugs.map((bug) => [bug.method, LINE.test(readStack(bug))])).toEqual([['migrate', true]]);
 });
 

@@ -107,7 +107,6 @@ it('an operator repairs all sides of the transfers with a wrong fee', { tags: 'l
   // This transfer has a victim that the plan lacks.
   await account('cy').run('transfer', 'ada', 20);
 
-  expect(await project.decoraft('rollback tills --force', 1)).toContain('roll back both together');
   expect(await project.decoraft('rollback --force')).toContain('Rolled back');
   expect(await project.decoraft('repair plan.json --force --catch-up')).toContain('Repaired 4 keys');
   expect(await getBalances()).toEqual([79, 28, 89, 4]);

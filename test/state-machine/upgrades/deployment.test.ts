@@ -210,16 +210,14 @@ describe('a new version', () => {
     await cluster.pass(ROUND_MS);
     for (const id of ['a', 'b']) {
       expect(getWaits(id)).toEqual([
-        'all members to run release 2 of machine sum: c cannot run it, or did not respond',
+        'all members to run release 2 of sum: c cannot run it, or did not respond',
       ]);
     }
     await deploy(build, ['c']);
     await cluster.pass(ROUND_MS);
     for (const id of IDS) {
       expect(cluster.node(id).areUpgradesHeld).toBe(true);
-      expect(getWaits(id)).toEqual([
-        expect.stringContaining('an operator to allow release 2 of machine sum'),
-      ]);
+      expect(getWaits(id)).toEqual([expect.stringContaining('an operator to allow release 2 of sum')]);
     }
     await expect(run(build, 'double')).rejects.toThrow('upgrades are held');
     await cluster.during(cluster.node('c').releaseUpgrades());

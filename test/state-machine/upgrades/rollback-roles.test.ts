@@ -26,7 +26,7 @@ it('a rollback closes a command of a single machine that the bad release has ope
   const replica = createReplica({ till: new OpenTill() });
   replica.restore(first.replica.snapshot());
   const log = new GroupLog('main', undefined, replica);
-  const machines = planRollback(replica, {}).map(({ definition }) => definition);
+  const machines = planRollback(replica, {}).flatMap(({ definitions }) => definitions);
   log.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: [2] });
 
   const principal = { id: 'ada', roles: [] };

@@ -10,7 +10,7 @@ import { BadTill, CorrectedTill, MigratedTill, Till, TippedTill } from './tills.
 it('switches back at once, stays there through restarts, and ends with a newer release', async () => {
   const { deploy, rollBack, runAll } = await start(BadTill);
   const steps = await rollBack({ isDryRun: true });
-  expect(steps.map(({ from, machine, to }) => `${machine} ${from} ${to}`).toSorted()).toEqual([
+  expect(steps.map(({ application, from, to }) => `${application} ${from} ${to}`).toSorted()).toEqual([
     'till 2 1',
     'tills 2 1',
   ]);
@@ -37,9 +37,9 @@ it('goes no further back when it is repeated, ignores a hold, and can be undone'
   await rollBack();
   await rollBack();
   expect(await runAll('sell')).toEqual([2, 2, 2]);
-  await rollBack({ machines: ['till'], to: 1 });
+  await rollBack({ application: 'till', to: 1 });
   expect(await runAll('sell')).toEqual([1, 2, 2]);
-  await expect(rollBack({ machines: ['till'], to: 7 })).rejects.toThrow('has run last: 1, 2, 3');
+  await expect(rollBack({ application: 'till', to: 7 })).rejects.toThrow('has run last: 1, 2, 3');
   await rollBack({ to: 'newest' });
   expect(await runAll('sell')).toEqual([3, 3, 3]);
 });
@@ -54,7 +54,7 @@ it.for([TippedTill, BadTill])(
     const parts = await cluster.split();
     expect(await runAll('sell')).toEqual([1, 1, 1]);
     expect(await cluster.findDiverged('chat', ...parts)).toEqual([]);
-    await expect(rollBack({ to: 'newest' })).rejects.toThrow('node a cannot run release 2');
+    await expect(rollBack({ to: 'newest' })).rejects.toThrow(/(node a|the leader) cannot run release 2/);
 
     await deploy(type, 'a');
     await rollBack({ to: 'newest' });
@@ -138,11 +138,11 @@ it('counts the timers and messages that will become dead letters, in all parts',
   await cluster.during(admin.pause('till'));
   await cluster.during(call(chat, 'tills', STAYS).run('nudge'));
   const preview = async (machine: string) => {
-    const [step] = await rollBack({ machines: [machine], isDryRun: true });
+    const [step] = await rollBack({ application: machine, isDryRun: true });
     return step!.notes.filter((note) => /waiting/i.test(note));
   };
   expect(await preview('till')).toEqual([
-    'Waiting messages that become dead letters: 1 of remind',
+    'till: Waiting messages that become dead letters: 1 of remind',
     expect.stringMatching(/timers .*: 1 of remind, the first at \S+$/),
     expect.stringMatching(/timers .*: 1 of sell, /),
   ]);
@@ -184,7 +184,7 @@ it('refuses while a member has pruned the release', async () => {
   defineOperations(Pruned, table, { releases: releases.slice(1) });
   const { deploy, rollBack, runAll } = await start(BadTill);
   await deploy(Pruned, 'b');
-  await expect(rollBack()).rejects.toThrow('node b cannot run release 1');
+  await expect(rollBack()).rejects.toThrow(/(node b|the leader) cannot run release 1/);
   expect(await runAll('sell')).toEqual([2, 2, 2]);
 });
 

@@ -6,6 +6,7 @@ import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement'
 import {
   DIFFERING_STATES,
   FAILING_SNAPSHOTS,
+  type ApplicationRelease,
   type BackupState,
   type GroupInfo,
 } from 'decoraft/internal/protocol';
@@ -227,6 +228,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     undecidedIndex: view.undecided?.index ?? null,
     dispute: view.dispute ?? null,
     members,
+    applications: view.applications,
     machines: view.machines,
     removedMachines: view.removedMachines,
     upgradesHeld: view.areUpgradesHeld,
@@ -236,7 +238,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
 }
 
 function describeStatus(status: Status, ailingGroups: number): readonly string[] {
-  const { backup, failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
+  const { applications, backup, failureTolerance, healthy, leader, members, upgradesHeld } = status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
     ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
@@ -255,11 +257,7 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
     for (const wait of waiting)
       if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
   }
-  lines.push(
-    `Machines: ${machines.map(({ name, release }) => `${name} (release ${release})`).join(', ') || 'none'}`,
-  );
-  for (const { name, rolledBackFrom } of machines.filter((machine) => machine.rolledBackFrom))
-    lines.push(`${name} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`);
+  lines.push(...applications.flatMap(describeRelease));
   for (const { hasRows, name } of status.removedMachines)
     lines.push(`${name} is removed${hasRows ? ', and its rows are being deleted' : ''}.`);
   if (backup) {
@@ -273,12 +271,30 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   return [...lines, healthy ? summarizeHealthy(status, ailingGroups) : summarizeProblem(status)];
 }
 
+function describeRelease(running: ApplicationRelease): readonly string[] {
+  const { application, failure, leftOver, machines, release, rolledBackFrom } = running;
+  const lines = [`${application} runs release ${release}: ${machines.join(', ')}`];
+  if (rolledBackFrom)
+    lines.push(
+      `${application} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`,
+    );
+  for (const name of leftOver)
+    lines.push(`${name} is not part of release ${release}, and refuses new commands.`);
+  if (failure)
+    lines.push(
+      `${application} cannot switch to release ${failure.release}, because of ${failure.machine}: ${failure.reason}`,
+    );
+  return lines;
+}
+
 const AFTER_DIVERGENCE =
   'Unless another version of Node.js was the cause, correct the named code. If no call is named, check the memory of that host.';
 
-function summarizeHealthy({ backup, leader, members }: Status, ailingGroups: number): string {
+function summarizeHealthy({ applications, backup, leader, members }: Status, ailingGroups: number): string {
   if (members.some(({ divergence }) => divergence))
     return `All members follow ${leader}, but a state had differed. ${AFTER_DIVERGENCE}`;
+  if (applications.some(({ failure }) => failure))
+    return `All members follow ${leader}, but a deployment has failed. Deploy a corrected release.`;
   if (backup?.problem) return `All members follow ${leader}, but the backup fails.`;
   if (ailingGroups > 0) return `All members follow ${leader}, but ${ailingGroups} group(s) need attention.`;
   return `Healthy: all members follow ${leader}.`;

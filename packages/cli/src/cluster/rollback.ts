@@ -1,5 +1,6 @@
 import { Option } from 'commander';
 import { DecoraftError } from 'decoraft/client';
+import { getErrorMessageWithoutCode, hasCode } from 'decoraft/internal/base';
 import {
   getRootGroup,
   type GroupInfo,
@@ -15,7 +16,7 @@ import { waitUntilSaved } from './members.js';
 /** The groups of a cluster switch at different moments of one rolling update. */
 const DEPLOYMENT_MS = 600_000;
 
-const SEE_RELEASES = '`decoraft status` lists the machines with their releases.';
+const SEE_RELEASES = '`decoraft status` shows the release of each application.';
 
 interface GroupStep extends RollbackStep {
   readonly group: string;
@@ -23,35 +24,33 @@ interface GroupStep extends RollbackStep {
 
 export const rollbackCommand = defineClusterCommand({
   description:
-    'Switches machines back to their previous releases, in all groups and without a deployment: by default those ' +
-    'that the last deployment has changed. They stay there until a newer release is on all members. Services, and ' +
-    'data that the bad release has written, stay as they are. Without --force, only shows the switch. Safe to repeat.',
+    'Switches the application back to its previous release, in all groups and without a deployment. That includes ' +
+    'packages of machines that the last deployment has changed. It stays there until a newer release is on all ' +
+    'members. Services, and data that the bad release has written, stay as they are. Without --force, only shows the ' +
+    'switch. Safe to repeat.',
   define: (command) =>
     command
-      .argument('[machines...]', 'Registered names.')
-      .option('--to <release>', 'The number of another release that the named machines have run recently.')
+      .option('--to <release>', 'The number of another earlier release.')
       .addOption(new Option('--undo', 'Return to the newest release.').conflicts('to'))
+      .option('--application <name>', 'Only switch this project or package of machines.')
       .option('--force', 'Confirms the change.'),
   nextSteps: { NotFound: SEE_RELEASES, InvalidArgument: SEE_RELEASES },
   async run(invocation) {
     const request = parseRequest(invocation);
-    const found: GroupStep[] = [];
-    const planned = await visit(invocation, await listRoots(invocation), async (admin, group) => {
-      for (const step of await plan(admin, request)) found.push({ ...step, group });
-    });
-    const steps = selectSteps(found, request);
+    const proposed = await plan(invocation, [request]);
+    const targets = chooseTargets(proposed.steps, request);
+    const { exitCode: planned, omissions, steps } = targets ? await plan(invocation, targets) : proposed;
+    assertPossible(steps, request);
+    const lines = [...steps.flatMap(describeStep), ...omissions];
     if (!invocation.options['force']) {
-      invocation.report(steps, [
-        ...steps.flatMap(describeStep),
-        'Nothing was changed. Add --force to switch.',
-      ]);
+      invocation.report(steps, [...lines, 'Nothing was changed. Add --force to switch.']);
       return planned;
     }
 
     const roots = [...new Set(steps.map(({ group }) => group))];
     const getSteps = (part: string) => steps.filter(({ group }) => group === getRootGroup(part));
     const switched = await visit(invocation, roots, async (admin, group) => {
-      await admin.rollBack({ ...request, machines: getSteps(group).map(({ machine }) => machine) });
+      for (const { application, to } of getSteps(group)) await admin.rollBack({ application, to });
     });
     const parts = (await listGroups(invocation)).filter((part) => roots.includes(getRootGroup(part)));
     const saved = await visit(invocation, parts, (admin, part) =>
@@ -60,42 +59,68 @@ export const rollbackCommand = defineClusterCommand({
     const isDone = [planned, switched, saved].every((exitCode) => exitCode === EXIT.done);
     const done = request.to === 'newest' ? 'The rollback is undone.' : 'Rolled back.';
     const summary = isDone ? done : 'Not all groups have switched; repeat this command.';
-    invocation.report(steps, [...steps.flatMap(describeStep), summary]);
+    invocation.report(steps, [...lines, summary]);
     return isDone ? EXIT.done : EXIT.failed;
   },
 });
 
-function parseRequest({ options, positionals }: Invocation): RollbackRequest {
-  const machines = positionals.length > 0 ? positionals : undefined;
+function parseRequest({ options }: Invocation): RollbackRequest {
   const { to, undo } = options;
-  if (typeof to !== 'string') return { machines, to: undo ? 'newest' : undefined };
+  const application = options['application'] as string | undefined;
+  if (typeof to !== 'string') return { application, to: undo ? 'newest' : undefined };
   if (!/^\d+$/.test(to)) throw new UsageError(`--to must be the number of a release, got ${to}`);
-  if (!machines)
-    throw new UsageError('--to needs the name of a machine, because each counts its own releases');
-  return { machines, to: Number(to) };
+  return { application, to: Number(to) };
 }
 
-/** A group need not have all requested machines. */
-async function plan(admin: ClusterAdmin, request: RollbackRequest): Promise<readonly RollbackStep[]> {
-  const own = request.machines && (await admin.survey()).view.machines.map(({ name }) => name);
-  const machines = own?.filter((name) => request.machines?.includes(name));
-  return admin.rollBack({ ...request, machines, isDryRun: true });
+/** Collects the steps of all groups. A group whose classes are all newer than the release is omitted. */
+async function plan(invocation: Invocation, requests: readonly RollbackRequest[]) {
+  const steps: GroupStep[] = [];
+  const omissions: string[] = [];
+  const exitCode = await visit(invocation, await listRoots(invocation), async (admin, group) => {
+    for (const request of requests) {
+      try {
+        for (const step of await admin.rollBack({ ...request, isDryRun: true }))
+          steps.push({ ...step, group });
+      } catch (thrown) {
+        if (!hasCode(thrown, 'NotFound')) throw thrown;
+        omissions.push(`${group} stays as it is: ${getErrorMessageWithoutCode(thrown)}`);
+      }
+    }
+  });
+  if (steps.length === 0 && omissions.length > 0) throw new DecoraftError('NotFound', omissions[0]!);
+  return { exitCode, omissions, steps };
 }
 
-/** Leaves out the groups that the last deployment has not changed. Throws unless all other steps are possible. */
-function selectSteps(found: readonly GroupStep[], { machines, to }: RollbackRequest): readonly GroupStep[] {
-  const unknown = machines?.find((name) => !found.some(({ machine }) => machine === name));
-  if (unknown !== undefined) throw new DecoraftError('NotFound', `no group runs a machine ${unknown}`);
-  if (found.length === 0) {
-    const noSwitch = 'no machine has switched to another release yet; to go back, start the previous build';
-    throw new DecoraftError('NotFound', to === 'newest' ? 'no machine is rolled back' : noSwitch);
+/**
+ * Chooses one number for each application of the last deployment, because a group may be younger than that deployment,
+ * or have skipped a release. Returns `undefined` if the request names its release.
+ */
+function chooseTargets(
+  steps: readonly GroupStep[],
+  request: RollbackRequest,
+): readonly RollbackRequest[] | undefined {
+  if (request.to !== undefined) return undefined;
+  const lastMs = steps.reduce((latestMs, { deployedAtMs }) => Math.max(latestMs, deployedAtMs), 0);
+  const recent = steps.filter(({ deployedAtMs }) => deployedAtMs > Math.max(0, lastMs - DEPLOYMENT_MS));
+  assertPossible(recent, request);
+  const targets = new Map<string, number>();
+  for (const { application, to } of recent)
+    targets.set(application, Math.max(to, targets.get(application) ?? 0));
+  return Array.from(targets, ([application, to]) => ({ application, to }));
+}
+
+function assertPossible(steps: readonly GroupStep[], { application, to }: RollbackRequest): void {
+  if (steps.length === 0) {
+    const subject = application === undefined ? 'no application' : `no application named ${application}`;
+    const noSwitch = 'has switched to another release yet; to go back, start the previous build';
+    throw new DecoraftError('NotFound', `${subject} ${to === 'newest' ? 'is rolled back' : noSwitch}`);
   }
-  const lastMs = found.reduce((latestMs, { deployedAtMs }) => Math.max(latestMs, deployedAtMs), 0);
-  const isExplicit = machines !== undefined || to !== undefined;
-  const steps = found.filter(({ deployedAtMs }) => isExplicit || deployedAtMs > lastMs - DEPLOYMENT_MS);
+  const names = [...new Set(steps.map((step) => step.application))];
+  if (typeof to === 'number' && names.length > 1)
+    throw new UsageError(`each of ${names.join(', ')} counts its own releases; add --application`);
   const refused = steps.find(({ refusal }) => refusal !== undefined);
-  if (!refused) return steps;
-  const others = steps.length > 1 ? '. To switch only the others, name the machines or pass --group' : '';
+  if (!refused) return;
+  const others = steps.length > 1 ? '. To switch only the others, pass --application or --group' : '';
   const message = `nothing was changed: in group ${refused.group}, ${refused.refusal}${others}`;
   throw new DecoraftError('InvalidArgument', message);
 }
@@ -106,17 +131,17 @@ async function awaitMembers(
   invocation: Invocation,
   steps: readonly GroupStep[],
 ): Promise<void> {
-  const hasSwitched = ({ machines }: GroupInfo): boolean =>
-    machines.every(({ name, release }) =>
-      steps.every(({ machine, to }) => machine !== name || to === release),
+  const hasSwitched = ({ applications }: GroupInfo): boolean =>
+    applications.every(({ application, release }) =>
+      steps.every((step) => step.application !== application || step.to === release),
     );
   const what = 'all members to save the switch, which the leader has made; see `decoraft status`';
   await waitUntilSaved(admin, invocation, what, hasSwitched);
 }
 
-function describeStep({ deployedAtMs, from, group, machine, notes, to }: GroupStep): readonly string[] {
-  const name = qualify(group, machine);
+function describeStep({ application, deployedAtMs, from, group, notes, to }: GroupStep): readonly string[] {
+  const name = qualify(group, application);
   if (from === to) return [`${name}: already runs release ${to}`];
-  const deployed = `last deployment ${new Date(deployedAtMs).toISOString()}`;
-  return [`${name}: release ${from} → ${to} (${deployed})`, ...notes.map((note) => `  ${note}`)];
+  const deployed = deployedAtMs > 0 ? ` (last deployment ${new Date(deployedAtMs).toISOString()})` : '';
+  return [`${name}: release ${from} → ${to}${deployed}`, ...notes.map((note) => `  ${note}`)];
 }

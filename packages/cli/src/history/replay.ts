@@ -110,8 +110,8 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
       )
       .addOption(
         new Option(
-          '--candidate [machine@release...]',
-          'List the keys for which this release would have given another state or result. Without a number, the newest code of the build; without a name, of all machines.',
+          '--candidate [name@release...]',
+          'List the keys for which this release would have given another state or result. The name is that of an application or a machine. Without a number, the newest code of the build; without a name, of all machines.',
         ).conflicts(OTHER_TASKS),
       )
       .addOption(

@@ -8,7 +8,7 @@ interface RollbackProps extends Pick<ViewProps, 'cluster' | 'service'> {
   readonly isUndo: boolean;
 }
 
-/** Switches the machines of the group's last deployment back, or forward again. */
+/** Switches the applications of the group's last deployment back, or forward again. */
 export function RollbackButton(props: RollbackProps) {
   const [isOpen, setIsOpen] = useState(false);
   return (
@@ -28,10 +28,10 @@ function RollbackDialog({
   const { groupName } = cluster;
   const to = isUndo ? 'newest' : undefined;
   const { error, value: steps } = usePoll(() => service.rollBack(groupName, { to, isDryRun: true }), []);
-  const machines = steps?.filter((step) => step.from !== step.to).map(({ machine }) => machine) ?? [];
-  const isPossible = machines.length > 0 && steps?.every(({ refusal }) => refusal === undefined);
+  const isDue = steps?.some((step) => step.from !== step.to);
+  const isPossible = isDue && steps?.every(({ refusal }) => refusal === undefined);
   const confirm = async (): Promise<void> => {
-    await service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).rollBack(groupName, { machines, to });
+    await service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).rollBack(groupName, { to });
   };
   return (
     <Dialog
@@ -40,19 +40,19 @@ function RollbackDialog({
       {...(isPossible && { action: [isUndo ? 'Undo' : 'Roll back', confirm] })}
     >
       {error && <p class="bad">{error.message}</p>}
-      {steps?.length === 0 && <p>No machine has another release to switch to.</p>}
+      {steps?.length === 0 && <p>No application has another release to switch to.</p>}
       {steps?.map(renderStep)}
       {isPossible && <p>Stored data, services and other groups stay as they are.</p>}
     </Dialog>
   );
 }
 
-function renderStep({ from, machine, notes, refusal, to }: RollbackStep) {
+function renderStep({ application, from, notes, refusal, to }: RollbackStep) {
   if (refusal !== undefined) return <p class="bad">{refusal}</p>;
   return (
     <p>
-      <code>{machine}</code> {from === to ? 'already runs' : `switches from release ${from} to`} release {to}.{' '}
-      {notes.map((note) => `${note}. `)}
+      <code>{application}</code> {from === to ? 'already runs' : `switches from release ${from} to`} release{' '}
+      {to}. {notes.map((note) => `${note}. `)}
     </p>
   );
 }

@@ -163,7 +163,8 @@ export function Timers({ cluster, group, service }: ViewProps) {
   );
 }
 
-function renderUpgrade({ blockedBy, rolledBackFrom, running, waiting }: VersionRecord) {
+function renderUpgrade({ blockedBy, failure, rolledBackFrom, running, waiting }: VersionRecord) {
+  if (failure) return <Badge tone="bad">switch failed</Badge>;
   if (waiting)
     return <Badge tone="warn">{blockedBy.length > 0 ? `waits for ${blockedBy.join(', ')}` : 'held'}</Badge>;
   if (rolledBackFrom) return <Badge tone="warn">rolled back from release {rolledBackFrom}</Badge>;
@@ -173,24 +174,24 @@ function renderUpgrade({ blockedBy, rolledBackFrom, running, waiting }: VersionR
 export function Versions({ cluster, group, service }: ViewProps) {
   const [verb, setVerb] = useState('');
   const source = usePoll(() => service.versions(group.name), [verb]);
-  const { isHeld, machines } = source.value ?? {};
+  const { isHeld, applications } = source.value ?? {};
   const offered = isHeld ? 'Release' : 'Hold';
   return (
     <>
       <Figures
         values={{
-          Machines: machines?.length,
-          Waiting: machines?.filter(({ waiting }) => waiting).length,
-          Upgrades: machines && (isHeld ? <span class="warn">held</span> : 'automatic'),
+          Applications: applications?.length,
+          Waiting: applications?.filter(({ waiting }) => waiting).length,
+          Upgrades: applications && (isHeld ? <span class="warn">held</span> : 'automatic'),
         }}
       />
       <Table
         source={source}
-        rows={machines}
+        rows={applications}
         getKey={({ name }) => name}
         columns={[
           [
-            'Machine',
+            'Application',
             'lead',
             ({ name }) => (
               <code>
@@ -199,17 +200,30 @@ export function Versions({ cluster, group, service }: ViewProps) {
             ),
           ],
           ['State', 'bare end', renderUpgrade],
+          [
+            'Machines',
+            'number',
+            ({ machines }) => <span title={machines.join(', ')}>{machines.length}</span>,
+          ],
           ['Running', 'number', ({ running }) => (running ? `release ${running}` : '–')],
           ['Waiting', 'number', ({ waiting }) => (waiting ? `release ${waiting}` : '–')],
         ]}
       >
         This group has no machines.
       </Table>
-      {machines && (
+      {applications?.map(
+        ({ failure, name }) =>
+          failure && (
+            <p class="bad">
+              {name} cannot switch, because of {failure}
+            </p>
+          ),
+      )}
+      {applications && (
         <div class="toolbar">
           <button onClick={() => setVerb(offered)}>{offered} upgrades…</button>
           <RollbackButton cluster={cluster} service={service} isUndo={false} />
-          {machines.some(({ rolledBackFrom }) => rolledBackFrom) && (
+          {applications.some(({ rolledBackFrom }) => rolledBackFrom) && (
             <RollbackButton cluster={cluster} service={service} isUndo />
           )}
         </div>

@@ -172,6 +172,7 @@ export {
   runUserCode,
   type Sandbox,
   withoutLimits,
+  withoutTimeLimit,
 } from './sandbox.js';
 export {
   type Claim,

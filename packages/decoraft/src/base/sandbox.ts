@@ -120,6 +120,8 @@ export interface Interrupter {
    * @param mayTerminate Whether it may also end `code` without an exception.
    */
   enter<Result>(code: () => Result, mayTerminate: boolean): Result;
+  /** Calls `work`, whose time does not count. If the sandbox ends it without an exception, the run gets another try. */
+  exempt?<Result>(work: () => Result): Result;
 }
 
 const NO_SIGNAL = /* @__PURE__ */ new Int32Array(1);
@@ -131,6 +133,8 @@ export const NEVER_INTERRUPTS: Interrupter = { signal: NO_SIGNAL, enter: (code) 
 let isDetecting = false;
 /** Set while a run has limits, and is outside of the user's code. */
 let interrupter: Interrupter | undefined;
+/** Set while a run has limits, also within the user's code. */
+let runLimits: Interrupter | undefined;
 
 /**
  * Runs a call once, and separates faults from its own errors. A run that was stopped counts as out of time.
@@ -142,6 +146,7 @@ export function detectFault<Value>(body: () => Value, limits?: Interrupter): Run
   isDetecting = true;
   callGuard.depth = 0;
   callGuard.fault = undefined;
+  runLimits = limits;
   setLimits(limits);
   try {
     result = { kind: 'returned', value: body() };
@@ -149,6 +154,7 @@ export function detectFault<Value>(body: () => Value, limits?: Interrupter): Run
     result = { kind: 'threw', thrown };
   }
   isDetecting = false;
+  runLimits = undefined;
   callGuard.onGenerator = undefined;
   setLimits(undefined);
   return takeFault() ?? result;
@@ -246,3 +252,15 @@ export const openUntimedSandbox: OpenSandbox = () => ({
   setTerms() {},
   run: (_run, body) => detectFault(body, NEVER_INTERRUPTS),
 });
+
+/** Runs work for which the running call is not to blame, such as loading a release. It must be safe to end halfway. */
+export function withoutTimeLimit<Result>(work: () => Result): Result {
+  if (!runLimits?.exempt) return work();
+  const outer = interrupter;
+  interrupter = undefined;
+  try {
+    return runLimits.exempt(work);
+  } finally {
+    interrupter = outer;
+  }
+}

@@ -19,7 +19,7 @@ import {
 import { decodeValue, encodeValue } from '../rpc/index.js';
 import type { RpcServer } from '../rpc/server/index.js';
 import { rpc, RpcService } from '../service/index.js';
-import type { Replica } from '../state-machine/index.js';
+import { getApplication, groupByApplication, type Replica } from '../state-machine/index.js';
 import { type CommandHistory, describeCall } from './history.js';
 import {
   type CommandRecord,
@@ -229,23 +229,32 @@ export class ConsoleService extends RpcService {
   @rpc versions(group: string): VersionList {
     const { pendingUpgrades, replica } = this.#getGroup(group);
     const { activations } = replica.machines;
-    const machines = Array.from(replica.machines.registered(), ({ id, name }) => {
-      const { members = [], release } = pendingUpgrades.find(({ machine }) => machine === name) ?? {};
+    const running = replica.upgrades.listReleases();
+    const machines = Array.from(replica.machines.registered(), (own) => ({
+      name: own.name,
+      application: getApplication(own),
+    }));
+    const applications = Array.from(groupByApplication(machines), ([name, own]) => {
+      const pending = pendingUpgrades.find(({ application }) => application === name);
+      const { failure, release, rolledBackFrom } =
+        running.find(({ application }) => application === name) ?? {};
       return {
         name,
-        running: activations.of(id)?.release,
-        waiting: release,
-        blockedBy: members.map(getNodeName),
-        rolledBackFrom: activations.of(id)?.rolledBackFrom,
+        machines: own.map((machine) => machine.name).toSorted(),
+        running: release,
+        waiting: pending?.release ?? failure?.release,
+        blockedBy: pending?.members.map(getNodeName) ?? [],
+        failure: failure && `${failure.machine}: ${failure.reason}`,
+        rolledBackFrom,
       };
     });
     return {
       isHeld: activations.isHeld,
-      machines: machines.toSorted((left, right) => compareText(left.name, right.name)),
+      applications: applications.toSorted((left, right) => compareText(left.name, right.name)),
     };
   }
 
-  /** Switches machines back to an earlier release, or shows what that would do. */
+  /** Switches an application back to an earlier release, or shows what that would do. */
   @rpc rollBack(group: string, request: RollbackRequest): Promise<readonly RollbackStep[]> {
     const admin = this.#options.createAdmin(group);
     return admin.rollBack(request).finally(() => admin.close());

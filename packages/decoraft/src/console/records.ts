@@ -98,14 +98,18 @@ export interface TimerList {
 
 export interface VersionList {
   readonly isHeld: boolean;
-  readonly machines: readonly VersionRecord[];
+  readonly applications: readonly VersionRecord[];
 }
 
 export interface VersionRecord {
   /** The newest release, while an operator has rolled it back. */
   readonly rolledBackFrom: number | undefined;
+  /** The name of the project or package. */
   readonly name: string;
-  /** The number of the active release; `undefined` for a new machine. */
+  readonly machines: readonly string[];
+  /** The reason why the switch to this node's build has failed. */
+  readonly failure: string | undefined;
+  /** The number of the active release; `undefined` before the first use of a machine. */
   readonly running: number | undefined;
   readonly waiting: number | undefined;
   /** Members that cannot run the waiting release, or do not respond. */

@@ -424,9 +424,8 @@ export interface GroupInfo {
     readonly name: string;
     readonly version: number;
     readonly release: number;
-    /** The newest release, while an operator has rolled it back. */
-    readonly rolledBackFrom?: number | undefined;
   }[];
+  readonly applications: readonly ApplicationRelease[];
   /** The machines that an operator has removed, and whether the group is still deleting their rows. */
   readonly removedMachines: readonly { readonly name: string; readonly hasRows: boolean }[];
   /** Whether a snapshot covers the last switch or removal, so that a restart needs only the active code. */
@@ -461,6 +460,22 @@ export interface GroupInfo {
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */
   readonly backup?: BackupState;
+}
+
+/** The release that a group runs of one project or package. */
+export interface ApplicationRelease {
+  readonly application: string;
+  readonly release: number;
+  /** The registered names of its machines in this group. */
+  readonly machines: readonly string[];
+  /** The newest release, while an operator has rolled it back. */
+  readonly rolledBackFrom?: number | undefined;
+  /** The machines that only a rolled-back release has. They refuse new commands. */
+  readonly leftOver: readonly string[];
+  /** Set if the switch to the server's build has failed. Only trusted callers receive it. */
+  readonly failure?:
+    | { readonly release: number; readonly machine: string; readonly reason: string }
+    | undefined;
 }
 
 /** The state of a group's continuous backup. */

@@ -237,7 +237,7 @@ export interface UpgradeMachinesProposal {
    * activated versions. A hold of upgrades does not delay it.
    */
   readonly onlyFirst: boolean;
-  /** Machines that are not named stay unchanged. Versions never decrease. */
+  /** Machines that are not named stay unchanged. Versions never decrease. Each application switches as a whole. */
   readonly machines: readonly MachineDefinition[];
   /**
    * Set for a rollback and its undo, which a hold does not delay: the active release of each of {@link machines}, or 0.

@@ -2,26 +2,29 @@
 import type { MachineDefinition } from './group-settings.js';
 
 export interface RollbackRequest {
-  /** Registered names. By default, the machines that the group's last deployment has changed. */
-  readonly machines?: readonly string[] | undefined;
+  /**
+   * The project or package to switch, as `decoraft status` names it. By default, those that the group's last deployment
+   * has changed; with a number in {@link to}, the only one that is not part of Decoraft.
+   */
+  readonly application?: string | undefined;
   /**
    * The release to run: by default the one before the last deployment, so a repeated request goes no further back.
-   * `newest` undoes a rollback, by default of all machines. A number must be one of the last four that have run.
+   * `newest` undoes a rollback, by default of all applications. A number names an earlier release that the build has.
    */
   readonly to?: number | 'newest' | undefined;
   /** Only returns the steps. Their notes then also name the waiting timers and messages that would fail. */
   readonly isDryRun?: boolean | undefined;
 }
 
-/** The switch of one machine. */
+/** The switch of all machines of one application. */
 export interface RollbackStep {
-  readonly machine: string;
+  readonly application: string;
   /** The numbers of the active release and of the requested one. Equal if there is nothing left to do. */
   readonly from: number;
   readonly to: number;
-  /** The log time at which the group switched to the machine's newest release, in milliseconds since 1970. */
+  /** The log time at which the group switched to the newest release, in milliseconds since 1970; 0 if it began with it. */
   readonly deployedAtMs: number;
-  /** The consequences that the operator should read first. */
+  /** The consequences that the operator should read first. Most begin with the name of a machine. */
   readonly notes: readonly string[];
   /** The reason why this step is impossible, with the way out. */
   readonly refusal?: string | undefined;
@@ -32,6 +35,7 @@ export type StrandedRequest = { readonly rollback: RollbackRequest } | Pick<Stra
 
 /** Waiting calls of one command, which the release after a rollback cannot run. */
 export interface StrandedCalls {
+  readonly application: string;
   readonly machine: string;
   readonly command: string;
   /** A step is a message from a workflow, which awaits the outcome. */

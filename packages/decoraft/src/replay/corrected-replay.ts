@@ -29,6 +29,7 @@ export interface CorrectedReplayOptions extends CandidateOptions, Pick<ReplayOpt
 }
 
 export interface CandidateCode {
+  readonly application: string;
   readonly machine: string;
   readonly release: number;
   /** See `hashBehaviour`. */
@@ -80,6 +81,7 @@ export class CorrectedReplay {
   get code(): readonly CandidateCode[] {
     const { activations } = this.#shadow.replica.machines;
     return Array.from(this.#candidate.machines.values(), ({ id, name, table, version }) => ({
+      application: activations.of(id)!.application,
       machine: name,
       release: activations.of(id)!.release,
       behaviour: hashBehaviour(version, table),

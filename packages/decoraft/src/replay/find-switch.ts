@@ -4,6 +4,7 @@ import { toActivatedOperations } from '../state-machine/index.js';
 import type { Chain } from './history.js';
 
 export interface MachineRelease {
+  /** The name of a machine, or of its application. */
   readonly machine: string;
   readonly release: number;
 }
@@ -39,9 +40,9 @@ async function scan(chain: Chain, { machine, release }: MachineRelease, limitMs:
       if (proposal.kind !== 'agree-machines') continue;
       for (const definition of proposal.machines) {
         const { machine: id } = definition;
-        const { name, names = [name], release: own } = toActivatedOperations(definition);
+        const { application, name, names = [name], release: own } = toActivatedOperations(definition);
         if (own === release && !switchTimes.has(id)) switchTimes.set(id, time);
-        if (names.includes(machine) && switchTimes.has(id)) return switchTimes.get(id)!;
+        if ([application, ...names].includes(machine) && switchTimes.has(id)) return switchTimes.get(id)!;
       }
     }
   }

@@ -135,6 +135,10 @@ class Runner implements Interrupter {
     }
   }
 
+  exempt<Result>(work: () => Result): Result {
+    return this.watchdog.exempt(work);
+  }
+
   #runWithTimeout<Result>(code: () => Result): Result {
     let finish: (() => Result) | undefined;
     let codeMs = Infinity;

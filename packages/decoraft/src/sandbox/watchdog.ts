@@ -81,6 +81,18 @@ export class Watchdog {
     this.#shared.inUserCode[0] = 0;
   }
 
+  /** Runs `work` as if it were outside of the user's code. */
+  exempt<Result>(work: () => Result): Result {
+    const { inUserCode } = this.#shared;
+    const before = inUserCode[0]!;
+    inUserCode[0] = 0;
+    try {
+      return work();
+    } finally {
+      inUserCode[0] = before;
+    }
+  }
+
   /** Ends the call, and erases its record. Throws if the disk refuses that. */
   end(): WatchedCall {
     const { call, fault, file, index, signal } = this.#shared;

@@ -13,6 +13,7 @@ const own = (version: number, table = `t${version}`, id = machine): LocalSupport
   machine: id,
   version,
   table,
+  application: `m${id}`,
   release: version,
   activated: { machine: id, name: `m${id}`, version, table: 'text' },
 });
@@ -52,14 +53,6 @@ describe('a group switches to the highest version that all members support', () 
     expect(next(code, first, [member('b', offer(2)), member('c', offer(1), offer(2))])).toEqual({
       next: [2],
       waits: [],
-    });
-  });
-
-  it('which may be an intermediate version', () => {
-    const others = [member('b', offer(1), offer(2)), member('c', offer(1), offer(2), offer(3))];
-    expect(next([own(1), own(2), own(3)], first, others)).toEqual({
-      next: [2],
-      waits: [{ version: 3, members: ['b'] }],
     });
   });
 
@@ -104,4 +97,15 @@ it('supported versions are decoded as they were encoded', () => {
   };
   expect(decodeSupportedVersions(encodeSupportedVersions(offers))).toEqual(offers);
   expect(() => decodeSupportedVersions(encodeSupportedVersions(offers).subarray(1))).toThrow();
+});
+
+it('an application waits as a whole for an active machine, but not for a new one', () => {
+  const other = 8 as MachineId;
+  const offers = [own(2), own(2, 't2', other)].map((each) => ({ ...each, application: 'shop' }));
+  const others = new Map([member('b', offer(2))]);
+  const first = { version: 1, table: 't1' };
+  expect(planUpgrades(offers, () => first, others).machines).toEqual([]);
+  expect(planUpgrades(offers, (id) => (id === other ? undefined : first), others).machines).toMatchObject([
+    { machine },
+  ]);
 });

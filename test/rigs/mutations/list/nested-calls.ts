@@ -87,7 +87,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: a timer fails while its receiver is not ready',
-    test: RELEASES,
+    test: 'test/state-machine/upgrades/application.test.ts',
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
     find: 'obstacles.transientError ??= DecoraftError.from(reason);',
     replace: 'void 0;',

@@ -2,6 +2,7 @@ import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src/state-machine';
 const test = 'test/state-machine/upgrades/rollback.slow.test.ts';
+const APPLICATION = 'test/state-machine/upgrades/application.test.ts';
 
 /** Switches back to an earlier release. */
 export const ROLLBACKS: readonly Mutation[] = [
@@ -15,7 +16,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'after a rollback, the group returns to the bad release',
     test,
-    file: `${SOURCE}/replica/machines/release-history.ts`,
+    file: `${SOURCE}/replica/machines/machine-versions.ts`,
     find: 'id === code?.id && release === code.release',
     replace: 'false',
   },
@@ -25,6 +26,29 @@ export const ROLLBACKS: readonly Mutation[] = [
     file: `${SOURCE}/features/split/messages.ts`,
     find: 'mayBeOlder && !isWithdrawn &&',
     replace: 'mayBeOlder &&',
+  },
+  {
+    name: 'a rollback separates a caller from its receiver',
+    focus: 'savers',
+    test: APPLICATION,
+    file: `${SOURCE}/features/rollback/plan.ts`,
+    find: 'for (const { after, before } of changes) {',
+    replace: 'for (const { after, before } of changes.slice(1)) {',
+  },
+  {
+    name: 'a failed migration lets the other classes switch',
+    focus: 'savers',
+    test: APPLICATION,
+    file: `${SOURCE}/replica/upgrades.ts`,
+    find: 'effects.addEffects([result]);',
+    replace: 'effects.addEffects([result]); this.#commit(prepared, index);',
+  },
+  {
+    name: 'a class that is left over calls into another release',
+    test: APPLICATION,
+    file: `${SOURCE}/replica/calls/receivers.ts`,
+    find: 'assertSameRelease(origin.machine, receiver);',
+    replace: '',
   },
   {
     name: 'a candidate runs its own timer and the retry',

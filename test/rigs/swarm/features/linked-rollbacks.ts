@@ -5,15 +5,14 @@ import { entities } from 'decoraft/server';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, createViolation, type Feature, listReplicas, sum } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
-import { EuroSaver, EuroVault, LaterVault, Saver, SAVERS, Vault } from '../links/saver.js';
+import { THRIFT_RELEASES, SAVERS } from '../links/saver.js';
 
-const BOTH = ['savers', 'vaults'];
-const SELECTIONS = [BOTH];
+const MACHINES = ['savers', 'vaults', 'branch'];
 const TARGETS = [{}, { to: 1 }, { to: 'newest' }] as const;
 
 /**
- * A release changes a caller and its receiver, and the next one only the receiver. The operator rolls one or both back
- * and forward again. No replica runs releases that do not fit together, and the total of all balances stays 0.
+ * A release changes a caller and its receiver, the next one has a migration that fails, and the last repairs that. The
+ * operator rolls the application back and forward. No replica runs two releases, and the total of all balances stays 0.
  */
 export const linkedRollbacks: Feature = {
   name: 'linked-rollbacks',
@@ -21,31 +20,30 @@ export const linkedRollbacks: Feature = {
   excludes: ['splits'],
   create({ count, fail, note, random: draw }) {
     const saved = { begun: 0, acknowledged: 0 };
-    let published: typeof Vault = Vault;
+    let published = 1;
     let audited: readonly number[] = [];
-    function publish({ cluster }: Stage, type: typeof Vault): void {
-      cluster.build = { ...cluster.build, savers: () => entities(EuroSaver), vaults: () => entities(type) };
-      published = type;
+    function publishNext({ cluster }: Stage): void {
+      published += 1;
+      cluster.build = { ...cluster.build, ...createBuild(published) };
     }
     function rollBack(stage: Stage, request: RollbackRequest): void {
       requestAtLeaders(stage, 'savers', 'linked rollback', async ({ replica }, { proposer, reads }) => {
         await reads.linearize();
-        const planned = planRollback(replica, request);
-        const due = planned.filter(({ step }) => step.from !== step.to);
-        if (due.length === 0) return;
-        if (planned.some(({ step }) => step.refusal)) return count('refused', String(stage.world.nowMs));
+        const { definitions, step } = planRollback(replica, request)[0]!;
+        if (step.refusal) return count('refused', String(stage.world.nowMs));
+        if (step.from === step.to) return;
         const { index } = await proposer.proposeOwn({
           kind: 'agree-machines',
           onlyFirst: false,
-          machines: due.map(({ definition }) => definition),
-          replaces: due.map(({ step }) => step.from),
+          machines: definitions,
+          replaces: definitions.map(() => step.from),
         });
-        count(due.length === 1 ? 'alone' : 'together', String(index));
+        count('together', String(index));
         note();
       });
     }
     return {
-      machines: { savers: () => entities(Saver), vaults: () => entities(Vault) },
+      machines: createBuild(1),
       use({ client, random }) {
         const live = call(client, 'savers', choose(random, SAVERS)).watch<number[]>('balances');
         live.subscribe(({ value }) => {
@@ -74,16 +72,22 @@ export const linkedRollbacks: Feature = {
       operate(stage) {
         const releases = listReleases(stage);
         if (releases.length === 0) return;
-        for (const [savers, vaults] of releases)
-          if ((savers === 1) !== (vaults === 1))
+        for (const own of releases)
+          if (new Set(own).size > 1)
             fail(
-              createViolation('links-switch-together', `savers run release ${savers}, but vaults ${vaults}`),
+              createViolation('links-switch-together', `${MACHINES.join()} run the releases ${own.join()}`),
             );
-        if (published === Vault) publish(stage, EuroVault);
-        const hasSwitched = releases.some(([savers]) => savers === 2);
-        if (published === EuroVault && hasSwitched && draw() < 0.2) publish(stage, LaterVault);
+        const hasSwitched = releases.some(([savers]) => savers === published);
+        const hasFailed =
+          published === 3 &&
+          listReplicas(stage).some(({ replica }) =>
+            replica.upgrades.listReleases().some(({ failure }) => failure?.machine === 'branch'),
+          );
+        if (hasFailed) count('failed-migration', 'branch');
+        const mayContinue = published < THRIFT_RELEASES.length && (hasSwitched || hasFailed);
+        if (published === 1 || (mayContinue && draw() < 0.3)) publishNext(stage);
         maybeUpgradeNode(stage, draw, 0.5);
-        rollBack(stage, { machines: choose(draw, SELECTIONS), ...choose(draw, TARGETS) });
+        rollBack(stage, { application: 'thrift', ...choose(draw, TARGETS) });
       },
       finish: upgradeAllNodes,
       async audit(client) {
@@ -94,12 +98,16 @@ export const linkedRollbacks: Feature = {
   },
 };
 
-/** Returns the releases of both machines, for each replica that runs them and is between two entries. */
+function createBuild(release: number) {
+  const { branch, saver, vault } = THRIFT_RELEASES[release - 1]!;
+  return { savers: () => entities(saver), vaults: () => entities(vault), branch: () => new branch() };
+}
+
+/** Returns the releases of the machines, for each replica that runs them. */
 function listReleases(stage: Stage): readonly (readonly number[])[] {
   return listReplicas(stage)
-    .filter(({ replica }) => replica.appliedIndex === replica.visibleIndex)
     .map(({ replica }) =>
-      BOTH.flatMap((name) => replica.machines.activations.of(machineId(name))?.release ?? []),
+      MACHINES.flatMap((name) => replica.machines.activations.of(machineId(name))?.release ?? []),
     )
-    .filter((releases) => releases.length === BOTH.length);
+    .filter((releases) => releases.length === MACHINES.length);
 }

@@ -74,14 +74,14 @@ function listActive(stage: Stage) {
 function switchRelease(stage: Stage, to: 'newest' | undefined): void {
   for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
     if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(MACHINE))) continue;
-    const { definition, step } = planRollback(replica, { machines: [MACHINE], to })[0]!;
+    const { definitions, step } = planRollback(replica, { application: MACHINE, to })[0]!;
     if (step.from === step.to) continue;
     const { proposer } = groupStatus.node!;
     stage.operator.request(stage.cluster.node(id)!, 'rollback', async () =>
       proposer.proposeOwn({
         kind: 'agree-machines',
         onlyFirst: false,
-        machines: [definition],
+        machines: definitions,
         replaces: [step.from],
       }),
     );

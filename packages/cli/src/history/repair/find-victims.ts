@@ -116,7 +116,9 @@ async function searchGroup(
 ): Promise<PlannedGroup> {
   const { group } = root.chain;
   const { code } = replay;
-  const releases = code.map(({ machine, release }) => `${machine}@${release}`).join(', ');
+  const releases = [...new Set(code.map(({ application, release }) => `${application}@${release}`))].join(
+    ', ',
+  );
   const through = options.candidate ? ` through ${releases}` : '';
   terminal.printError(`Replaying group ${group} from entry ${formatNumber(root.after + 1)}${through}.`);
   await replay.advance(parts);
@@ -144,11 +146,12 @@ async function searchGroup(
 /** A misspelt name must not look like a release without victims. */
 function assertKnownMachines({ candidate = [], keys }: Search, groups: readonly PlannedGroup[]): void {
   const known = groups.flatMap(({ code }) => code.map(({ machine }) => machine));
+  const applications = groups.flatMap(({ code }) => code.map(({ application }) => application));
   const unknown =
-    [...parseCandidate(candidate).keys()].find((name) => !known.includes(name)) ??
+    [...parseCandidate(candidate).keys()].find((name) => ![...known, ...applications].includes(name)) ??
     [...(keys ?? [])].find((key) => !known.some((name) => `${key}/`.startsWith(`${name}/`)));
   if (unknown === undefined) return;
   throw new UsageError(
-    `${unknown} names none of your machines; use its name in startNode. Workflows and collections are not compared`,
+    `${unknown} names none of your machines or applications; see \`decoraft status\`. Workflows and collections are not compared`,
   );
 }

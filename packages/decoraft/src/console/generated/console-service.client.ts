@@ -112,7 +112,7 @@ export class ConsoleServiceClient extends ServiceClient {
   }
 
   /**
-   * Switches machines back to an earlier release, or shows what that would do.
+   * Switches an application back to an earlier release, or shows what that would do.
    * @see {@link ConsoleService.rollBack}
    */
   rollBack(group: string, request: RollbackRequest): Promise<readonly RollbackStep[]> {

@@ -57,15 +57,15 @@ type ReportedCall = { session?: number | undefined; args: string; timeMs: number
   argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number; hadShortLimit?: boolean;
   stack: string; hasEndedProcess?: boolean }
 type Resource = "time" | "memory" | "stack"
-type RollbackRequest = { machines?: string[] | undefined; to?: number | "newest" | undefined;
+type RollbackRequest = { application?: string | undefined; to?: number | "newest" | undefined;
   isDryRun?: boolean | undefined }
-type RollbackStep = { machine: string; from: number; to: number; deployedAtMs: number; notes: string[];
+type RollbackStep = { application: string; from: number; to: number; deployedAtMs: number; notes: string[];
   refusal?: string | undefined }
 type TimerList = { count: number; nowMs: number; next: CallRecord[]; machines: { name: string;
   isPaused: boolean }[] }
 type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
   silentMembers: string[]; waitedMs: number }
-type VersionList = { isHeld: boolean; machines: VersionRecord[] }
-type VersionRecord = { rolledBackFrom: number | undefined; name: string; running: number | undefined;
-  waiting: number | undefined; blockedBy: string[] }
+type VersionList = { isHeld: boolean; applications: VersionRecord[] }
+type VersionRecord = { rolledBackFrom: number | undefined; name: string; machines: string[]; failure: string |
+  undefined; running: number | undefined; waiting: number | undefined; blockedBy: string[] }
 `;

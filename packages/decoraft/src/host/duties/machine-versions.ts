@@ -11,13 +11,13 @@ import {
   type Call,
   DEFAULT_GROUP,
   groupServiceName,
-  isSystemMachine,
   type MachineDefinition,
   type MachineId,
   machineId,
+  SEMANTICS_MACHINE,
 } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
-import { isWithdrawn } from '../../state-machine/index.js';
+import { getApplication, groupByApplication, isWithdrawn } from '../../state-machine/index.js';
 import { getMemberIds } from '../common/members.js';
 import { chooseFirstVersions } from '../members/first-versions.js';
 import {
@@ -34,6 +34,7 @@ import type { Duty } from './duty.js';
 
 /** A machine version that the group cannot switch to yet. */
 export interface PendingUpgrade {
+  readonly application: string;
   /** Registered name of the machine. */
   readonly machine: string;
   /** The pending version. It may equal the activated one but have another operation table. */
@@ -57,11 +58,12 @@ export interface ActivatedVersion {
 }
 
 /**
- * Plans which versions a group can switch to: those that all members offer with the same operation table.
+ * Plans which versions a group can switch to: those that all members offer with the same operation table. If an
+ * active machine must wait, its whole application does.
  *
  * @param own The versions that the leader offers.
  * @param others Versions of the other members; `undefined` for a member that did not respond.
- * @param failed Whether the migration to a version has failed before. It is not retried.
+ * @param failed Whether the switch to a version has failed before. It is not retried.
  */
 export function planUpgrades(
   own: readonly LocalSupportedVersion[],
@@ -71,17 +73,22 @@ export function planUpgrades(
 ): UpgradePlan {
   const machines: MachineDefinition[] = [];
   const waiting: PendingUpgrade[] = [];
-  for (const offer of own) {
-    if (!isNew(offer, activated(offer.machine)) || failed(offer)) continue;
-    const members = findMembersWithout(offer, others);
-    if (members.length === 0) machines.push(offer.activated);
-    else waiting.push(toPendingUpgrade(offer, members));
+  const due = own.filter((offer) => isNew(offer, activated(offer.machine)) && !failed(offer));
+  for (const offers of groupByApplication(due).values()) {
+    const active = offers.filter(({ machine }) => activated(machine));
+    const delayingAll = active.flatMap((offer) => findMembersWithout(offer, others));
+    for (const offer of offers) {
+      const members = [...new Set([...delayingAll, ...findMembersWithout(offer, others)])];
+      if (members.length === 0) machines.push(offer.activated);
+      else waiting.push(toPendingUpgrade(offer, members));
+    }
   }
   return { machines, waiting };
 }
 
 function toPendingUpgrade(offer: LocalSupportedVersion, members: readonly string[]): PendingUpgrade {
-  return { machine: offer.activated.name, version: offer.version, release: offer.release, members };
+  const { activated, application, release, version } = offer;
+  return { application, machine: activated.name, version, release, members };
 }
 
 export function hasPendingUpgrades(
@@ -123,13 +130,13 @@ const MAX_QUERY_WAIT_MS = 250;
  * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
  * The first leader of a group proposes those of the oldest build. A later leader with another build
  * queries the members and proposes what all of them can run. A member that does not respond delays the
- * upgrade, because it might not support the new version. New machines wait for their first use, so that the
- * previous build can start until then.
+ * upgrade, because it might not support the new version. A build that only registers further machines waits for
+ * their first use, so that the previous build can start until then.
  */
 export class MachineUpgradeCoordinator implements Duty {
   readonly #options: QueryMemberOptions;
-  /** Versions whose migration has failed, by machine and version. A retry would fail again. */
-  readonly #failed = new Set<string>();
+  /** The machine that has failed the switch of each application to this build. A retry would fail again. */
+  readonly #failed = new Map<string, MachineId>();
   #waiting: readonly PendingUpgrade[] = [];
   /** Machines for which a call waits. */
   readonly #used = new Set<MachineId>();
@@ -154,7 +161,7 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 
   waits(node: RaftNode): readonly Wait[] {
-    return this.#waiting.flatMap((pending) => {
+    return [...groupByApplication(this.#waiting).values()].flatMap(([pending]) => {
       const { members } = pending;
       const subject = describePending(pending, node);
       if (members.length > 0) {
@@ -268,7 +275,9 @@ export class MachineUpgradeCoordinator implements Duty {
       );
     machines.assertNotRemoved(machine);
     if (machines.activations.isHeld) throw refuse('upgrades are held; call raft.releaseUpgrades() on a node');
-    if (isWithdrawn(machines.activations.of(machine)?.activated, machines.find(machine)!.newest.table))
+    const { newest } = machines.find(machine)!;
+    const running = machines.activations.byApplication.get(getApplication(newest))?.[0];
+    if (isWithdrawn(running?.activated, newest.table))
       throw refuse(
         'an operator has rolled it back; deploy a newer release, or run `decoraft rollback --undo`',
       );
@@ -320,8 +329,12 @@ export class MachineUpgradeCoordinator implements Duty {
 
   /** A fault costs the proposing leader its term, so the node that sees the failure is usually another one. */
   #getFailed({ replica }: RaftNode): (offer: LocalSupportedVersion) => boolean {
-    return ({ activated, machine, version }) =>
-      this.#failed.has(`${machine}/${version}`) || replica.upgrades.hasHadFault(activated);
+    return ({ application }) => {
+      const culprit = this.#failed.get(application);
+      // After the removal of that machine, the others can switch.
+      if (culprit !== undefined && replica.machines.isRemoved(culprit)) this.#failed.delete(application);
+      return this.#failed.has(application) || replica.upgrades.hasHadFault(application);
+    };
   }
 
   /** Starts a round, or returns the one in flight. {@link maintain} repeats a round that failed. */
@@ -380,18 +393,24 @@ export class MachineUpgradeCoordinator implements Duty {
     for (const effect of effects) {
       if (effect.kind !== 'migration-failed') continue;
       const failed = machines.find(({ name }) => name === effect.machine);
-      if (failed) this.#failed.add(`${failed.machine}/${failed.version}`);
+      if (failed) this.#failed.set(effect.application, failed.machine);
     }
     this.#resetRetry();
   }
 }
 
-function describePending({ machine, release, version }: PendingUpgrade, { replica }: RaftNode): string {
+function describePending(
+  { application, machine, release, version }: PendingUpgrade,
+  { replica }: RaftNode,
+): string {
   const id = replica.machines.translateId(machineId(machine));
   // Decoraft's own rules have versions, but no releases.
-  if (isSystemMachine(id)) return `version ${version} of machine ${machine}`;
-  const hasActiveNumber = replica.machines.activations.of(id)?.release === release;
-  return `${hasActiveNumber ? 'this build of ' : ''}release ${release} of machine ${machine}`;
+  if (id === SEMANTICS_MACHINE) return `version ${version} of machine ${machine}`;
+  const hasActiveNumber =
+    replica.machines.activations.byApplication.get(application)?.[0].release === release;
+  return hasActiveNumber
+    ? `this build of release ${release} of machine ${machine}`
+    : `release ${release} of ${application}`;
 }
 
 /** Whether the group has activated nothing yet, as far as this server knows. */

@@ -40,7 +40,7 @@ const CHECK_TIMEOUT_MS = 500;
 const SEARCH_SLICE_MS = 10;
 const SEARCH_LIMIT_MS = 1_000;
 
-/** Switches machines to the releases that an operator has chosen, or that the root of a split group runs. */
+/** Switches applications to the releases that an operator has chosen, or that the root of a split group runs. */
 export class Rollbacks implements Duty {
   readonly methods: readonly Method[] = [
     { kind: 'unary', name: GROUP_METHOD.rollBack, handle: (payload, call) => this.#rollBack(payload, call) },
@@ -97,10 +97,10 @@ export class Rollbacks implements Duty {
     const refusal = steps.find((step) => step.refusal !== undefined)?.refusal;
     if (refusal !== undefined) throw new DecoraftError('InvalidArgument', refusal);
     const due = planned.filter(({ step }) => step.from !== step.to);
-    const definitions = due.map(({ definition }) => definition);
+    const definitions = due.flatMap((each) => each.definitions);
     if (due.length > 0) await this.#switch(node, definitions, caller);
     for (const { step } of due) {
-      const message = `an operator has switched machine ${step.machine} from release ${step.from} to ${step.to}`;
+      const message = `an operator has switched ${step.application} from release ${step.from} to ${step.to}`;
       this.#host.ports.logger.log('warn', message, { principal: caller?.principal.id });
     }
     return encodeValue(steps);
@@ -114,7 +114,7 @@ export class Rollbacks implements Duty {
     const definitions =
       'targets' in request
         ? request.targets
-        : planRollback(replica, checkRequest(request.rollback)).map(({ definition }) => definition);
+        : planRollback(replica, checkRequest(request.rollback)).flatMap((each) => each.definitions);
     const targets = definitions.filter((definition) => mayStrandCalls(replica, definition));
     const found = await this.#search(node, targets);
     const children = replica.split.state.children.map(({ group }) => group);
@@ -154,7 +154,7 @@ export class Rollbacks implements Duty {
     const { effects = [] } = await node.proposer.proposeStamped(proposal, caller);
     const failed = effects.find((effect) => effect.kind === 'migration-failed');
     if (failed) {
-      const problem = `${failed.machine} keeps its release, because the other one refuses its state`;
+      const problem = `${failed.application} keeps its release, because the other one refuses the state of ${failed.machine}`;
       throw new DecoraftError('SchemaMismatch', `${problem}: ${failed.message}; deploy a corrected release`);
     }
     if (!effects.some(({ kind }) => kind === 'machine-agreed'))
@@ -186,11 +186,15 @@ export class Rollbacks implements Duty {
       try {
         upgrades.assertRunnable(definition);
       } catch (cause) {
-        const { code, name, release } = toActivatedOperations(definition);
+        const { application, code, release } = toActivatedOperations(definition);
         const remedy = `deploy a build that has it; \`npx decoraft release --from ${code?.id}\` adds it to a project`;
-        throw new DecoraftError('SchemaMismatch', `cannot run release ${release} of ${name}; ${remedy}`, {
-          cause,
-        });
+        throw new DecoraftError(
+          'SchemaMismatch',
+          `cannot run release ${release} of ${application}; ${remedy}`,
+          {
+            cause,
+          },
+        );
       }
     }
     return NO_BYTES;
@@ -204,9 +208,9 @@ export class Rollbacks implements Duty {
 
 function checkRequest(value: unknown): RollbackRequest {
   const request = Object(value) as RollbackRequest;
-  const { machines = [], to = 'newest' } = request;
-  if (!Array.isArray(machines) || machines.some((name) => typeof name !== 'string'))
-    throw new DecoraftError('InvalidArgument', 'machines must be an array of registered names');
+  const { application = '', to = 'newest' } = request;
+  if (typeof application !== 'string')
+    throw new DecoraftError('InvalidArgument', `application must be a name, got ${typeof application}`);
   if (to !== 'newest' && !Number.isInteger(to))
     throw new DecoraftError('InvalidArgument', `to must be the number of a release or 'newest', got ${to}`);
   return request;

@@ -1,5 +1,5 @@
 /** A group may be founded during a rolling update, so it starts with the oldest build among its members. */
-import { NO_BYTES, sleep } from '../../base/index.js';
+import { compareText, NO_BYTES, sleep } from '../../base/index.js';
 import {
   decodeProposal,
   encodeProposal,
@@ -44,16 +44,20 @@ export async function chooseFirstVersions(
     // Within a release, builds only add to the table.
     const [oldest] = all.toSorted(
       (one, other) =>
-        one.version - other.version ||
-        getRelease(one) - getRelease(other) ||
-        one.table.length - other.table.length,
+        one.version - other.version || compareReleases(one, other) || one.table.length - other.table.length,
     );
     upgrades.assertRunnable(oldest!);
     return oldest!;
   });
 }
 
-const getRelease = (definition: MachineDefinition): number => toActivatedOperations(definition).release;
+/** Two drafts may have one number. All classes of their application must then come from the same draft. */
+function compareReleases(left: MachineDefinition, right: MachineDefinition): number {
+  const one = toActivatedOperations(left);
+  const other = toActivatedOperations(right);
+  const getId = ({ code }: typeof one): string => (code?.application === undefined ? '' : code.id);
+  return one.release - other.release || compareText(getId(one), getId(other));
+}
 
 /** Retries for two election timeouts, because the member may still be starting its replica. */
 async function query(

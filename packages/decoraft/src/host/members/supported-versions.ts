@@ -6,7 +6,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '../../protocol/index.js';
-import { isWithdrawn, type Replica } from '../../state-machine/index.js';
+import { getApplication, isWithdrawn, type Replica } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -33,6 +33,7 @@ export interface MemberVersions extends SupportedVersions {
 
 /** A version that this server can run, with the definition to propose for it. */
 export interface LocalSupportedVersion extends SupportedVersion {
+  readonly application: string;
   /** See `Code.release`. */
   readonly release: number;
   readonly activated: MachineDefinition;
@@ -48,7 +49,15 @@ export function getLocalSupportedVersions(
   return Array.from(classes, ({ id: machine, name, table, version }) => {
     const { hash, text } = getTableText(table);
     const release = table.code?.release ?? 1;
-    return { machine, version, release, table: hash, activated: { machine, name, version, table: text } };
+    const application = getApplication({ name, table });
+    return {
+      machine,
+      application,
+      version,
+      release,
+      table: hash,
+      activated: { machine, name, version, table: text },
+    };
   });
 }
 
@@ -73,8 +82,10 @@ export function getDueVersions(
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });
-  const isDue = others.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own));
-  return getLocalSupportedVersions(replica, isDue ? others : []);
+  const switching = others.map(({ id }) => id);
+  const whole = others.filter(({ table }) => !replica.upgrades.isPartial(table.code, switching));
+  const isDue = whole.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own));
+  return getLocalSupportedVersions(replica, isDue ? whole : []);
 }
 
 export const hashOperationTable = (text: string): string => hash128(new TextEncoder().encode(text));

@@ -1,14 +1,15 @@
 import { type Logger, ThrottledLogger } from '../../base/index.js';
 import { isSystemMachine, machineId } from '../../protocol/index.js';
-import type {
-  DeliveryFailed,
-  Effect,
-  EntityFailed,
-  ErrorWithheld,
-  MachineUpgraded,
-  MigrationFailed,
-  RunPaused,
-  HookFailed,
+import {
+  type DeliveryFailed,
+  type Effect,
+  type EntityFailed,
+  type ErrorWithheld,
+  type MachineUpgraded,
+  type MigrationFailed,
+  type RunPaused,
+  groupByApplication,
+  type HookFailed,
 } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
@@ -70,6 +71,7 @@ export class EffectHandler {
       if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
     }
+    this.#logSwitches(effects.filter((effect) => effect.kind === 'machine-agreed'));
   }
 
   /**
@@ -90,18 +92,27 @@ export class EffectHandler {
     this.#pauseLogger.logOnce(`${machine}/${key}: ${reason}`, 'warn', message, { machine, key });
   }
 
+  /** Writes one line for each application. */
+  #logSwitches(changes: readonly MachineUpgraded[]): void {
+    for (const [application, own] of groupByApplication(changes.filter((each) => each.hasNewBehaviour))) {
+      const [{ index, release }] = own;
+      const migrations = own
+        .filter(({ from, to }) => from !== to)
+        .map(({ from, machine, to }) => `, and the state of ${machine} from version ${from} to ${to}`);
+      const message = `${application} switched to release ${release} at index ${index}${migrations.join('')}`;
+      this.#options.ports.logger.log('info', message, { application, index });
+    }
+  }
+
   /** Called on every server, because each has either switched or not. */
   #reportVersionChange(change: MachineUpgraded | MigrationFailed): void {
     const { onVersion, ports } = this.#options;
-    const { from, index, machine, to } = change;
+    const { application, from, index, machine, to } = change;
     if (change.kind === 'migration-failed') {
-      const step = from === to ? '' : `, because the migration of its state to version ${to} failed`;
-      const message = `machine ${machine} cannot switch to release ${change.release}${step}`;
+      const reason =
+        from === to ? `of machine ${machine}` : `the migration of ${machine} to version ${to} failed`;
+      const message = `${application} cannot switch to release ${change.release}, because ${reason}`;
       ports.logger.log('error', `${message}: ${change.code}: ${change.message}`, { machine, index });
-    } else if (change.hasNewBehaviour) {
-      const versions = from === to ? '' : `, and its state from version ${from} to ${to}`;
-      const message = `machine ${machine} switched to release ${change.release} at index ${index}${versions}`;
-      ports.logger.log('info', message, { machine, index });
     }
     // After a snapshot, a restart needs only the code that is active.
     if (change.kind === 'migration-failed' || change.hasNewBehaviour)

@@ -1,4 +1,4 @@
-import { ByteWriter, type Principal } from '../../base/index.js';
+import { ByteWriter, isTrusted, type Principal } from '../../base/index.js';
 import {
   countCommands,
   countQueries,
@@ -20,6 +20,7 @@ import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.
 import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
+import { unloadOldReleases } from '../duties/unloading.js';
 import { SwitchWait } from '../duties/switch-wait.js';
 import { SessionQuotas, UserWork } from '../duties/user-limits.js';
 import { encodeFirstProposal } from '../members/first-versions.js';
@@ -111,6 +112,7 @@ export class GroupService implements Service {
       { leadershipChanged: () => sequencer.forgetAll() },
       commands,
       live,
+      unloadOldReleases(ports.clock),
       completeMemberChanges,
       new InitialLimitsProposer(options.limits),
       disk,
@@ -191,7 +193,11 @@ export class GroupService implements Service {
         handle: async (payload) =>
           new ByteWriter(4).u32(await sessions.endSessions(decodeText(payload))).finish(),
       },
-      { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.info,
+        handle: (_payload, { caller }) => encodeValue(this.#info(caller?.principal)),
+      },
       ...repairs.methods,
       ...live.methods,
       ...rollbacks.methods,
@@ -216,7 +222,9 @@ export class GroupService implements Service {
     return this.#upgrades.waiting;
   }
 
-  #info(): GroupInfo {
+  #info(caller: Principal | undefined): GroupInfo {
+    // The error of a migration may quote the state.
+    const showsFailures = !caller || caller.roles.some(isTrusted);
     const node = getStartedNode(this.#host);
     const { commit, configuration, id, lastIndex } = node.status();
     const { leader, role, term } = node.state;
@@ -234,8 +242,10 @@ export class GroupService implements Service {
         name,
         version,
         release: node.replica.machines.activations.of(machine)!.release,
-        rolledBackFrom: node.replica.machines.activations.of(machine)!.rolledBackFrom,
       })),
+      applications: node.replica.upgrades
+        .listReleases()
+        .map((each) => (showsFailures ? each : { ...each, failure: undefined })),
       removedMachines: node.replica.removals.all
         .filter(({ isReusable }) => !isReusable)
         .map(({ machine, name }) => ({ name, hasRows: node.replica.rows.hidden.has(machine) })),

@@ -161,12 +161,12 @@ export class ClusterAdmin {
   }
 
   /**
-   * Switches machines of this group back to an earlier release, at one entry and without a deployment. Each stays there
-   * until another of its releases is on all members. The parts of a split group follow a moment later.
+   * Switches an application in this group back to an earlier release, at one entry and without a deployment. It stays
+   * there until another release is on all members. The parts of a split group follow a moment later.
    *
-   * @returns One step for each selected machine; none if no machine has had a second release.
-   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` with the `refusal` of a step, such as
-   *   after a migration; `SchemaMismatch` if a member lacks the release.
+   * @returns One step for each selected application; none if the group has no such application, or no deployment.
+   * @throws DecoraftError `NotFound` for an unknown release; `InvalidArgument` with the `refusal` of a step, such as
+   *   after a migration; `SchemaMismatch` if another member lacks the release.
    */
   async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
     const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;

@@ -43,15 +43,15 @@ export async function noteStrandedCalls(
   await visit(group, { rollback });
   return steps.map((step) => {
     if (step.from === step.to) return step;
-    const own = [...totals.values()].filter(({ machine }) => machine === step.machine);
+    const own = [...totals.values()].filter(({ application }) => application === step.application);
     return { ...step, notes: [...step.notes, ...own.map(describeCalls).toSorted(), ...omissions] };
   });
 }
 
-function describeCalls({ command, count, dueMs, keys, kind }: StrandedCalls): string {
+function describeCalls({ command, count, dueMs, keys, kind, machine }: StrandedCalls): string {
   // A timer may be due after the last time that a Date can hold.
   const due = kind === 'timer' ? `, the first at ${new Date(dueMs).toJSON() ?? dueMs}` : '';
   const examples =
     keys.length > 0 ? `, for keys such as ${keys.map((key) => JSON.stringify(key)).join(', ')}` : '';
-  return `${HEADINGS[kind]}: ${count} of ${command}${due}${examples}`;
+  return `${machine}: ${HEADINGS[kind]}: ${count} of ${command}${due}${examples}`;
 }

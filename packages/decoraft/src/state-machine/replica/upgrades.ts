@@ -1,8 +1,19 @@
-import { DecoraftError } from '../../base/index.js';
+/**
+ * # Switches
+ *
+ * The classes of an application call each other and share their modules, so a group switches all of them at one entry,
+ * or none. A migration may suspend that entry, and queries run meanwhile. So a switch has two phases:
+ *
+ * 1. Each machine *prepares* an instance of its new class, in a step of its own. That may fail, and no call can see it.
+ * 2. All machines *commit* without a pause. That cannot fail.
+ */
+import { compareText, DecoraftError } from '../../base/index.js';
 import {
-  encodeOperationTable,
+  type ApplicationRelease,
+  type Code,
   findSplitObstacle,
   hasPartitions,
+  isSystemMachine,
   type MachineDefinition,
   type MachineId,
   type UpgradeMachinesProposal,
@@ -11,12 +22,7 @@ import type { GroupRows } from '../../rows/index.js';
 import { digestFields, hashValue } from '../state/value-digest.js';
 import type { LiveResults } from './execution/live-queries.js';
 import { CallFailed, type UserCalls } from './execution/user-calls.js';
-import {
-  type ApplyEffects,
-  type MachineUpgraded,
-  type MigrationFailed,
-  SUSPENDED,
-} from './common/entry-result.js';
+import { type ApplyEffects, type MigrationFailed, SUSPENDED } from './common/entry-result.js';
 import type { Subscriptions } from './events/subscriptions.js';
 import type { PausableWork } from './common/pausable.js';
 import type { Features } from './registry/seams.js';
@@ -24,11 +30,14 @@ import type { TableStores } from './tables/table-stores.js';
 import type { MachineRegistry } from './registry/machine-registry.js';
 import {
   type ActivatedOperations,
+  groupByApplication,
+  isWithdrawn,
   markRollback,
   toActivatedOperations,
+  toDefinition,
 } from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
-import { isWithdrawn, ReleaseHistory } from './machines/release-history.js';
+import { ReleaseHistory, toDeployedRelease } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
 import { decodeMachineState } from '../state/machine-state.js';
 
@@ -43,13 +52,26 @@ export interface UpgradesOptions {
   readonly rows: GroupRows;
 }
 
+interface Prepared {
+  readonly kind: 'prepared';
+  readonly runnable: RegisteredMachine;
+  readonly before: ActivatedOperations | undefined;
+  readonly after: ActivatedOperations;
+}
+
+interface Failure {
+  readonly effect: MigrationFailed;
+  readonly definition: MachineDefinition;
+  readonly hadFault: boolean;
+}
+
 /** Switches machines to the versions that entries activate, with the same result on every replica. */
 export class Upgrades {
   readonly history = new ReleaseHistory();
   readonly #options: UpgradesOptions;
   readonly #machines: MachineRegistry;
-  /** The last table of each machine whose migration has had a fault, as far as this process has applied the log. */
-  readonly #faulty = new Map<MachineId, MachineDefinition['table']>();
+  /** By application, if its last switch has failed, as far as this process has applied the log. */
+  readonly #failures = new Map<string, Failure>();
 
   constructor(options: UpgradesOptions) {
     this.#options = options;
@@ -58,12 +80,7 @@ export class Upgrades {
 
   /** Returns the first entry of a group, which activates the newest version of every machine. */
   createFirstProposal(): UpgradeMachinesProposal {
-    const machines = Array.from(this.#machines.runnable(), ({ id, name, table, version }) => ({
-      machine: id,
-      name,
-      version,
-      table: encodeOperationTable(table),
-    }));
+    const machines = Array.from(this.#machines.runnable(), toDefinition);
     return { kind: 'agree-machines', onlyFirst: true, machines };
   }
 
@@ -99,9 +116,52 @@ export class Upgrades {
     return [...obstacles].join('. Also, ') || undefined;
   }
 
-  /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */
-  hasHadFault({ machine, table }: MachineDefinition): boolean {
-    return this.#faulty.get(machine) === table;
+  /** Whether the switch of an application to this build has run out of time, memory or stack. Each try pauses the group. */
+  hasHadFault(application: string): boolean {
+    return this.#findFailure(application)?.hadFault === true;
+  }
+
+  #findFailure(application: string): Failure | undefined {
+    const failure = this.#failures.get(application);
+    if (!failure) return undefined;
+    const { machine, table } = failure.definition;
+    // A snapshot may have brought the result of a later try.
+    if (this.#machines.activations.of(machine)?.activated.table === table) return undefined;
+    return toDefinition(this.#machines.find(machine)!.newest).table === table ? failure : undefined;
+  }
+
+  /** Returns the release that each application runs, by name. Omits those that only have system machines. */
+  listReleases(): readonly ApplicationRelease[] {
+    const releases = Array.from(this.#machines.activations.byApplication, ([application, tables]) => {
+      const [{ release, rolledBackFrom }] = tables;
+      const listed = tables.filter(({ activated }) => !isSystemMachine(activated.machine));
+      const failed = this.#findFailure(application)?.effect;
+      return {
+        application,
+        release,
+        machines: listed.map(({ name }) => name).toSorted(),
+        rolledBackFrom,
+        leftOver: listed.filter(({ isLeftOver }) => isLeftOver).map(({ name }) => name),
+        failure: failed && { release: failed.release, machine: failed.machine, reason: failed.message },
+      };
+    });
+    return releases
+      .filter(({ machines }) => machines.length > 0)
+      .toSorted((one, other) => compareText(one.application, other.application));
+  }
+
+  /** Must be called when the entry at `index` has removed a machine. */
+  machineRemoved({ application }: ActivatedOperations, index: number): void {
+    this.history.retiredIndex = index;
+    this.#failures.delete(application);
+    if (!this.#machines.activations.byApplication.has(application)) this.history.forget(application);
+  }
+
+  /** Whether a switch of these machines to some code would leave another machine of that application on other code. */
+  isPartial(code: Code | undefined, switching: readonly MachineId[]): boolean {
+    if (code?.application === undefined) return false;
+    const tables = this.#machines.activations.byApplication.get(code.application) ?? [];
+    return tables.some((other) => other.code?.id !== code.id && !switching.includes(other.activated.machine));
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
@@ -115,34 +175,28 @@ export class Upgrades {
    * @throws DecoraftError `SchemaMismatch` if this build cannot run the entry.
    */
   assertApplicable(proposal: UpgradeMachinesProposal): void {
-    for (const definition of this.#getApplicable(proposal)) this.assertRunnable(definition);
+    for (const table of this.#getApplicable(proposal)) this.#machines.select(table);
   }
 
-  /**
-   * Upgrades machines one after the other. If one fails, it keeps its version and the others continue. Ends the
-   * subscriptions whose clients would not understand the new events.
-   */
+  /** Switches one application after the other. If one fails, it keeps its release and the others continue. */
   *activate(proposal: UpgradeMachinesProposal, index: number, timeMs: number): PausableWork {
-    const { calls, effects, features, live, subscriptions } = this.#options;
-    const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
-    const switching = this.#getApplicable(proposal);
-    for (const definition of switching) {
-      const change = yield* calls.step(() => this.#switch(definition, index));
-      effects.addEffects([change]);
-      live.invalidateAll();
+    const { activations } = this.#machines;
+    for (const [application, tables] of groupByApplication(this.#getApplicable(proposal))) {
+      const before = activations.byApplication.get(application);
+      const hasSwitched = yield* this.#switch(tables, index);
+      if (!hasSwitched) continue;
+      this.#failures.delete(application);
+      if (!before) continue;
+      const older = toDeployedRelease(before);
+      const newer = toDeployedRelease(activations.byApplication.get(application)!, timeMs);
+      if (!proposal.replaces) this.history.add(older, newer, activations.semantics.releases.maxKept);
+      else if (newer.release < older.release) this.history.retiredIndex = index;
     }
-    const { maxKept } = this.#machines.activations.semantics.releases;
-    for (const before of tables) {
-      effects.addNotices(subscriptions.endMismatched(before));
-      const after = this.#machines.activations.of(before.activated.machine)!;
-      if (!proposal.replaces) this.history.add(before, after, timeMs, maxKept);
-      else if (after.release < before.release) this.history.retiredIndex = index;
-    }
-    features.settingsChanged();
+    this.#options.features.settingsChanged();
   }
 
   /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
-  #getApplicable({ machines, onlyFirst, replaces }: UpgradeMachinesProposal): readonly MachineDefinition[] {
+  #getApplicable({ machines, onlyFirst, replaces }: UpgradeMachinesProposal): readonly ActivatedOperations[] {
     const { activations } = this.#machines;
     const allowed = machines.filter(({ machine }) => !this.isBarred(machine));
     const current = allowed.filter(
@@ -152,10 +206,12 @@ export class Upgrades {
       const isExpected = machines.every(
         ({ machine }, at) => (activations.of(machine)?.release ?? 0) === replaces[at],
       );
-      return isExpected ? current : [];
+      return isExpected ? current.map(toActivatedOperations) : [];
     }
     if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
-    return current.flatMap((definition) => this.#carryRollback(definition) ?? []);
+    const deployed = current.flatMap((definition) => this.#carryRollback(definition) ?? []);
+    const switching = deployed.map(({ machine }) => machine);
+    return deployed.map(toActivatedOperations).filter(({ code }) => !this.isPartial(code, switching));
   }
 
   /** Adds the part of the active mark that outlasts a deployment. Returns `undefined` for a withdrawn release. */
@@ -181,42 +237,74 @@ export class Upgrades {
     return obstacle && `this group is split, but ${table.name} ${obstacle}`;
   }
 
-  #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {
-    const { activations } = this.#machines;
-    const { machine: id, name, version: to } = definition;
+  /** Returns false if a machine has failed, so that all keep their classes. */
+  *#switch(tables: readonly ActivatedOperations[], index: number): PausableWork<boolean> {
+    const { calls, effects } = this.#options;
+    const prepared: Prepared[] = [];
+    for (const table of tables) {
+      const result = yield* calls.step(() => this.#prepare(table, index));
+      if (result.kind === 'migration-failed') {
+        for (const { runnable } of prepared) this.#machines.find(runnable.id)!.freeState(runnable);
+        effects.addEffects([result]);
+        return false;
+      }
+      prepared.push(result);
+    }
+    this.#commit(prepared, index);
+    return true;
+  }
+
+  #prepare(after: ActivatedOperations, index: number): Prepared | MigrationFailed {
+    const { calls } = this.#options;
+    const { activated: definition, application, name, release } = after;
+    const { machine: id, version: to } = definition;
     const machine = this.#machines.find(id)!;
-    const instances = this.#machines.getInstances(id);
-    const table = toActivatedOperations(definition);
-    const runnable = machine.select(table);
-    const before = activations.of(id);
+    // Instances with keys migrate one by one, later.
+    const isSingle = !this.#machines.getInstances(id).keys;
+    const runnable = machine.select(after);
+    const before = this.#machines.activations.of(id);
     const from = before?.activated.version;
     const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };
     try {
-      const misfit = this.findMisfit(table);
+      const misfit = this.findMisfit(after);
       if (misfit) throw new DecoraftError('InvalidArgument', misfit);
-      instances.beforeSwitch(runnable !== machine.active);
-      const isReused = !before && this.#machines.removals.has(id);
-      if (isReused && !instances.keys)
-        this.#options.calls.runLogged(migration, () => machine.restart(runnable, table));
-      // Instances with keys migrate one by one, later.
-      else if (from === undefined || instances.keys) machine.become(runnable, table);
-      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
+      if (isSingle && before) calls.runLogged(migration, () => machine.passState(runnable, after));
+      else if (isSingle) machine.initialize(runnable, after, { isReused: this.#machines.removals.has(id) });
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);
       const { code, message } = DecoraftError.from(thrown);
-      const { release } = table;
-      return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, release, code, message };
+      const change = { index, application, machine: name, from: from ?? to, to, release };
+      const effect = { kind: 'migration-failed', ...change, code, message } as const;
+      this.#failures.set(application, { effect, definition, hadFault: thrown instanceof CallFailed });
+      return effect;
     }
-    this.#faulty.delete(id);
-    activations.activate(table);
     // The state comes from a constructor or a migration, which have no undo log.
-    const digest = this.#options.calls.digest.running;
-    if (from !== to && !instances.keys && runnable.isTransactional) digestFields(digest, runnable);
-    if (before) digest.addWord(hashValue(listAddedValues(runnable, before, table)));
-    if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
-    if (before) this.#options.tables.switched(before, table);
-    return describeUpgrade(before, table, index);
+    const digest = calls.digest.running;
+    if (from !== to && isSingle && runnable.isTransactional) digestFields(digest, runnable);
+    if (before) digest.addWord(hashValue(listAddedValues(runnable, before, after)));
+    return { kind: 'prepared', runnable, before, after };
+  }
+
+  /** Also ends the subscriptions whose clients would not understand the new events. */
+  #commit(prepared: readonly Prepared[], index: number): void {
+    const { effects, live, subscriptions, tables } = this.#options;
+    for (const { after, runnable } of prepared) {
+      const machine = this.#machines.find(runnable.id)!;
+      const replaced = machine.active;
+      this.#machines.getInstances(runnable.id).beforeSwitch(runnable !== replaced);
+      machine.become(runnable, after);
+      machine.freeState(replaced);
+    }
+    this.#machines.activations.activate(...prepared.map(({ after }) => after));
+    for (const { after, before, runnable } of prepared) {
+      effects.addEffects([describeUpgrade(before, after, index)]);
+      if (!before) continue;
+      if (before.behaviour !== after.behaviour)
+        this.#machines.getInstances(runnable.id).behaviourChanged?.(before.behaviour);
+      tables.switched(before, after);
+      effects.addNotices(subscriptions.endMismatched(before));
+    }
+    live.invalidateAll();
   }
 }
 

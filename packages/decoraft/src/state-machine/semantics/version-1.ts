@@ -174,7 +174,7 @@ export const VERSION_1 = {
   },
 
   releases: {
-    /** The releases of each machine that a rollback can choose from. Every snapshot contains their tables. */
+    /** The releases of each application that a group remembers, with the arguments of their machines. */
     maxKept: 4,
     /** The pace at which entities migrate. A command waits for at most one step. */
     slowSweep: { keysPerStep: 20, intervalMs: 100 },

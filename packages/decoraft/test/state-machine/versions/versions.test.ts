@@ -59,6 +59,7 @@ describe('a group switches to another version at one entry', () => {
     expect(one.effects).toEqual([
       {
         kind: 'machine-agreed',
+        application: 'ledger',
         index: 6,
         machine: 'ledger',
         from: 1,
@@ -142,6 +143,7 @@ describe('a group switches to another version at one entry', () => {
     ]);
     expect(applied?.effects?.[0]).toEqual({
       kind: 'machine-agreed',
+      application: 'ledger',
       index: 1,
       machine: 'ledger',
       from: undefined,
@@ -284,6 +286,7 @@ describe('a failed migration', () => {
     expect(one?.[3]?.effects).toEqual([
       {
         kind: 'migration-failed',
+        application: 'ledger',
         index: 4,
         machine: 'ledger',
         from: 1,

@@ -26,6 +26,11 @@ export class EntityCache {
     return this.#entities.get(key);
   }
 
+  /** In the order in which they were added. */
+  values(): Iterable<Entity> {
+    return this.#entities.values();
+  }
+
   add(entity: Entity): void {
     this.#entities.set(entity.key, entity);
     this.#budget.add(entity);

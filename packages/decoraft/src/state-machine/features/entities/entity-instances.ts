@@ -54,6 +54,7 @@ export function createEntityInstances(store: EntityStore, core: ReplicaCore): In
     decode: (version, _table, stored) => store.decode(stored, version),
     restored: () => store.restored(),
     beforeSwitch: () => store.noteSwitch(),
+    evictReplaced: (limit) => store.evictReplaced(limit),
     behaviourChanged: (before) => store.beginMigration(before),
   };
 }

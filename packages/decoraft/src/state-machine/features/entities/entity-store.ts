@@ -453,6 +453,16 @@ export class EntityStore {
     this.#switchCount += 1;
   }
 
+  /** One idle entity from before a switch would keep its whole release in the heap, which the cache does not count. */
+  evictReplaced(limit: number): number {
+    let count = 0;
+    for (const entity of this.#cache.values()) {
+      if (count === limit || entity.switchCount === this.#switchCount || !this.evict(entity)) break;
+      count += 1;
+    }
+    return count;
+  }
+
   /**
    * Migrates outdated entities at later entries, so that their release can be pruned one day, and builds indexes.
    *

@@ -157,7 +157,7 @@ export class MachineRemovals implements Feature {
     timers.restore(timers.all().filter((pending) => pending.machine !== machine));
     messages.cancelTimersOfMachine(machine);
     messages.wakeAll();
-    upgrades.history.forget(machine, this.#core.visibleIndex);
+    upgrades.machineRemoved(table, this.#core.visibleIndex);
     for (const listener of this.#listeners) listener.machineRemoved(machine);
     live.invalidateAll();
     effects.addEffects([{ kind: 'machine-removed', index: this.#core.visibleIndex }]);

@@ -30,6 +30,7 @@ import { decodeCall } from '../../replica/machines/decode-call.js';
 import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { getDefinition } from '../../replica/machines/definition.js';
+import { getApplication } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Address } from '../../replica/common/delivery.js';
 import type { EntityTimer } from '../entities/record.js';
@@ -162,7 +163,8 @@ export class Candidate {
     this.#options = options;
     this.#shadow = new Shadow(replica, releases);
     for (const machine of this.#listFollowable())
-      if (releases.size === 0 || releases.has(machine.name)) this.machines.set(machine.id, machine);
+      if (releases.size === 0 || releases.has(machine.name) || releases.has(getApplication(machine)))
+        this.machines.set(machine.id, machine);
     this.#addLinkedMachines([]);
   }
 

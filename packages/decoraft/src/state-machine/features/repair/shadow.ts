@@ -6,8 +6,7 @@ import {
 } from '../../../base/index.js';
 import {
   type Call,
-  encodeOperationTable,
-  type MachineDefinition,
+  type Code,
   type MachineId,
   type Outcome,
   SEMANTICS_MACHINE,
@@ -16,14 +15,14 @@ import {
 } from '../../../protocol/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
-import { copyFormerNames, getFormerNames } from '../../api/renamed.js';
+import { copyFormerNames } from '../../api/renamed.js';
 import type { Invocation, RunningCommand } from '../../replica/execution/running-command.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
-import { constructAsRecorded, getArguments, getDefinition } from '../../replica/machines/definition.js';
-import { type RegisteredMachine, validateMachine } from '../../replica/machines/registration.js';
+import { constructAsRecorded, getArguments } from '../../replica/machines/definition.js';
+import { getApplication, toDefinition } from '../../replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
-import { getOriginal } from '../../replica/machines/released-instance.js';
 import type { Address, NewMessage } from '../../replica/common/delivery.js';
 import { Draft } from '../../replica/tables/draft.js';
 import { rewriteRows } from '../../replica/tables/rewrite.js';
@@ -60,10 +59,8 @@ export function listEffects(command: RunningCommand): Omit<Output, 'outcome'> {
 export const NO_EFFECTS: Omit<Output, 'outcome'> = { messages: [], nested: [] };
 
 /** Returns a new instance with the same arguments or options, for another replica. */
-export function cloneMachine(
-  original: StateMachine,
-  type = original.constructor as new () => StateMachine,
-): StateMachine {
+export function cloneMachine(original: StateMachine): StateMachine {
+  const type = original.constructor as new () => StateMachine;
   const options = getEntityOptions(original);
   const clone = options
     ? entities(type, options)
@@ -82,13 +79,18 @@ export class Shadow {
 
   /**
    * @param replica A new replica with registered machines.
-   * @param releases By the name of a machine. The others run the newest code of the build.
-   * @throws DecoraftError `NotFound` if the build lacks a release.
+   * @param releases By the name of a machine or an application. A number applies to its whole application. Other applications run the
+   *   newest code of the build.
+   * @throws DecoraftError `NotFound` if the build lacks a release; `InvalidArgument` for two releases of one application.
    */
   constructor(replica: EntityReplica, releases: ReadonlyMap<string, number | undefined>) {
     this.replica = replica;
     const first = replica.upgrades.createFirstProposal();
-    const machines = first.machines.map((newest) => this.#selectRelease(newest, releases.get(newest.name)));
+    const chosen = this.#chooseReleases(releases);
+    const machines = Array.from(replica.machines.runnable(), (newest) => {
+      const code = chosen.get(getApplication(newest));
+      return toDefinition((code && replica.machines.find(newest.id)!.findRelease(code)) ?? newest);
+    });
     Array.from(replica.upgrades.activate({ ...first, machines }, 0, 0));
   }
 
@@ -216,22 +218,29 @@ export class Shadow {
     }
   }
 
-  #selectRelease(definition: MachineDefinition, release: number | undefined): MachineDefinition {
-    const { entityOptions, instance, name, table } = this.replica.machines.find(definition.machine)!.newest;
-    if (release === undefined || release === table.code?.release) return definition;
-    const original = getOriginal(instance);
-    const type = getDefinition(original.constructor)
-      .releases?.findLast((each) => getDefinition(each.load()).table.code?.release === release)
-      ?.load();
-    if (!type)
-      throw new DecoraftError('NotFound', `this build has no release ${release} of ${name}; see releases/`);
-    const chosen = validateMachine(
-      name,
-      cloneMachine(original, type),
-      entityOptions,
-      getFormerNames(original),
-    );
-    return { ...definition, version: chosen.version, table: encodeOperationTable(chosen.table) };
+  /** Returns the release of each application for which a machine names one. */
+  #chooseReleases(releases: ReadonlyMap<string, number | undefined>) {
+    const { machines } = this.replica;
+    const chosen = new Map<string, Pick<Code, 'id' | 'release'>>();
+    for (const newest of machines.runnable()) {
+      const application = getApplication(newest);
+      const release = releases.get(newest.name) ?? releases.get(application);
+      if (release === undefined) continue;
+      const id = machines.find(newest.id)!.findReleaseId(release);
+      if (id === undefined)
+        throw new DecoraftError(
+          'NotFound',
+          `this build has no release ${release} of ${newest.name}; see releases/`,
+        );
+      const other = chosen.get(application)?.release ?? release;
+      if (other !== release)
+        throw new DecoraftError(
+          'InvalidArgument',
+          `all machines of ${application} run one release; choose ${other} or ${release}`,
+        );
+      chosen.set(application, { id, release });
+    }
+    return chosen;
   }
 
   #copySingle(actual: EntityReplica, id: MachineId): void {

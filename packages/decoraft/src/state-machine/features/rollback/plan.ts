@@ -1,12 +1,13 @@
 /**
  * # Rollbacks
  *
- * A rollback is an ordinary switch, to the definition of a release that the group has run before. Every build carries
- * the code of its earlier releases, so no deployment is needed, and no stored entity is touched.
+ * A rollback is an ordinary switch of an application, to an earlier release. Every build carries the code of its earlier
+ * releases, so no deployment is needed, and no stored entity is touched.
  *
- * 1. `ReleaseHistory` keeps the last definitions of each machine.
- * 2. This file chooses among them, and adds a `Rollback` mark. The mark keeps the group from switching to the bad
- *    release again, and protects the values of the fields that only the bad release has.
+ * 1. `ReleaseHistory` names the last releases that the group has run.
+ * 2. This file takes the definitions from the chosen release, and adds a `Rollback` mark to each. The mark keeps the
+ *    group from switching to the bad release again, and protects the values of the fields that only that release has.
+ *    A class that the chosen release lacks is *left over*: only its own code can hold its data, but it takes no new work.
  * 3. The leader logs the switch, and the parts of a split group copy it: see `host/duties/rollbacks.ts`.
  * 4. Each member takes a snapshot. The previous build can then start, because it has no bad entries to replay.
  */
@@ -18,105 +19,185 @@ import {
   isTableIndexPart,
   isWorkflow,
   type MachineDefinition,
+  type Rollback,
   type RollbackRequest,
   type RollbackStep,
+  SEMANTICS_MACHINE,
 } from '../../../protocol/index.js';
+import { getDefinition } from '../../replica/machines/definition.js';
 import {
   type ActivatedOperations,
   listFields,
   markRollback,
   toActivatedOperations,
-  withNames,
+  toDefinition,
 } from '../../replica/machines/machine-versions.js';
-import type { DeployedRelease } from '../../replica/machines/release-history.js';
+import { type DeployedRelease, toDeployedRelease } from '../../replica/machines/release-history.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 
 export interface PlannedSwitch {
   readonly step: RollbackStep;
-  readonly definition: MachineDefinition;
+  /** Empty if the step is refused, or has nothing left to do. */
+  readonly definitions: readonly MachineDefinition[];
 }
 
-interface Machine {
-  readonly active: ActivatedOperations;
+interface RunningApplication {
+  readonly name: string;
+  readonly tables: readonly ActivatedOperations[];
+  readonly active: DeployedRelease;
+  /** The oldest first. Includes the active release, and those that are rolled back. */
   readonly releases: readonly DeployedRelease[];
+  /** 0 if the group has had no deployment of it. */
   readonly deployedAtMs: number;
-  readonly hasRuns: boolean;
+  readonly isBuiltIn: boolean;
 }
 
-/** Changes nothing. @throws DecoraftError `NotFound` if the group runs no machine with a requested name. */
+/**
+ * Returns one switch for each selected application. Changes nothing.
+ *
+ * @throws DecoraftError `InvalidArgument` if a number could mean several applications; `NotFound` if no machine of the
+ *   group has an earlier release with that number.
+ */
 export function planRollback(replica: ReplicaCore, request: RollbackRequest): readonly PlannedSwitch[] {
-  const { machines, upgrades } = replica;
-  const all = machines.activations.listed.map(({ machine }): Machine => {
-    const releases = upgrades.history.list(machine);
-    return {
-      active: machines.activations.of(machine)!,
-      releases,
-      deployedAtMs: releases.at(-1)?.timeMs ?? 0,
-      hasRuns: isWorkflow(machines.find(machine)!.active.table),
-    };
-  });
-  return selectMachines(all, request).map((machine) =>
-    refuseMisfit(replica, planSwitch(machine, request.to)),
+  const all = Array.from(replica.machines.activations.byApplication.values())
+    .filter(([{ activated, code }]) => code && activated.machine !== SEMANTICS_MACHINE)
+    .map((tables) => describeApplication(replica, tables));
+  return selectApplications(all, request).map((application) =>
+    planSwitch(replica, application, findTarget(replica, application, request.to)),
   );
 }
 
-function refuseMisfit({ upgrades }: ReplicaCore, { definition, step }: PlannedSwitch): PlannedSwitch {
-  const refusal = upgrades.findMisfit(toActivatedOperations(definition));
-  return { definition, step: refusal ? { ...step, refusal } : step };
+function describeApplication(
+  { machines, upgrades }: ReplicaCore,
+  tables: readonly ActivatedOperations[],
+): RunningApplication {
+  const { activated, application: name } = tables[0]!;
+  const active = toDeployedRelease(tables);
+  const history = upgrades.history.list(name);
+  const withdrawn = (activated.rollback?.withdrawn ?? []).map(
+    (code) => history.find(({ release }) => release === code.release) ?? { ...active, ...code },
+  );
+  const earlier = history.filter((each) => each.release !== active.release && !withdrawn.includes(each));
+  const { isBuiltIn = false } = getDefinition(machines.find(activated.machine)!.newest.instance.constructor);
+  const deployedAtMs = history.at(-1)?.timeMs ?? 0;
+  return { name, tables, active, releases: [...earlier, active, ...withdrawn], deployedAtMs, isBuiltIn };
 }
 
-function selectMachines(all: readonly Machine[], { machines, to }: RollbackRequest): readonly Machine[] {
-  if (machines) {
-    const names = all.map(({ active }) => active.name);
-    const unknown = machines.find((name) => !names.includes(name));
-    if (unknown === undefined) return all.filter(({ active }) => machines.includes(active.name));
-    throw new DecoraftError('NotFound', `the group runs no machine ${unknown}; it has ${names.join(', ')}`);
+function selectApplications(
+  all: readonly RunningApplication[],
+  { application, to }: RollbackRequest,
+): readonly RunningApplication[] {
+  if (application !== undefined) return all.filter(({ name }) => name === application);
+  if (to === 'newest') return all.filter(({ active, releases }) => active !== releases.at(-1));
+  if (to === undefined) {
+    const lastMs = Math.max(...all.map(({ deployedAtMs }) => deployedAtMs));
+    return all.filter(({ deployedAtMs, releases }) => releases.length > 1 && deployedAtMs === lastMs);
   }
-  if (to === 'newest') return all.filter(({ active }) => active.rolledBackFrom);
-  const lastMs = Math.max(...all.map(({ deployedAtMs }) => deployedAtMs));
-  return all.filter(({ deployedAtMs, releases }) => releases.length > 0 && deployedAtMs === lastMs);
+  const own = all.filter(({ isBuiltIn }) => !isBuiltIn);
+  if (own.length <= 1) return own;
+  const names = own.map(({ name }) => name).join(', ');
+  throw new DecoraftError(
+    'InvalidArgument',
+    `each of ${names} counts its own releases; name the application`,
+  );
 }
 
-function planSwitch(machine: Machine, to: RollbackRequest['to']): PlannedSwitch {
-  const { active, deployedAtMs, releases } = machine;
-  const { activated, name, release: from } = active;
-  const unchanged = { machine: name, from, to: from, deployedAtMs, notes: [] };
-  const refuse = (refusal: string) => ({ definition: activated, step: { ...unchanged, refusal } });
-  const targetAt = findTarget(machine, to);
-  const target = releases[targetAt]?.table;
-  if (releases.length === 0) return refuse(`${name} has run no other release than ${from} in this group`);
-  if (!target) {
-    const known = releases.map(({ table }) => table.release).join(', ');
+function findTarget(
+  { machines }: ReplicaCore,
+  application: RunningApplication,
+  to: RollbackRequest['to'],
+): DeployedRelease {
+  const { active, name, releases, tables } = application;
+  if (to === 'newest') return releases.at(-1)!;
+  if (to === undefined) return active === releases.at(-1) ? (releases.at(-2) ?? active) : active;
+  const known = releases.findLast(({ release }) => release === to);
+  if (known) return known;
+  // The group may be younger than the release, or have skipped it.
+  const [id] = tables.flatMap(({ activated }) => machines.find(activated.machine)!.findReleaseId(to) ?? []);
+  if (id !== undefined && to < releases.at(-1)!.release) return { ...active, id, release: to };
+  const problem = `no machine of this group has an earlier release ${to} of ${name}`;
+  throw new DecoraftError(
+    'NotFound',
+    `${problem}; it has run last: ${releases.map(({ release }) => release).join(', ')}`,
+  );
+}
+
+function planSwitch(
+  replica: ReplicaCore,
+  application: RunningApplication,
+  target: DeployedRelease,
+): PlannedSwitch {
+  const { active, deployedAtMs, name, tables } = application;
+  const unchanged = { application: name, from: active.release, to: active.release, deployedAtMs, notes: [] };
+  const refuse = (refusal: string) => ({ definitions: [], step: { ...unchanged, refusal } });
+  if (target === active) return { definitions: [], step: unchanged };
+
+  const changes = tables.map((before) => ({ before, after: findTable(replica, before, target) }));
+  if (changes.every(({ after }) => !after))
     return refuse(
-      `${name} cannot switch to release ${to}; choose one of those that it has run last: ${known}`,
+      `the leader cannot run release ${target.release} of ${name}; deploy a build that has it; ` +
+        `\`npx decoraft release --from ${target.id}\` adds it to a project`,
     );
+  const withdrawn = listWithdrawn(application, target);
+  const definitions: MachineDefinition[] = [];
+  const notes: string[] = [];
+  for (const { after, before } of changes) {
+    const refusal = after && findRefusal(replica, before, after);
+    if (refusal) return refuse(refusal);
+    const ignoredFields = [...listFields(before), ...(before.activated.rollback?.ignoredFields ?? [])];
+    definitions.push(markRollback(after ?? before, { withdrawn, ignoredFields }));
+    const consequences = after ? listConsequences(replica, before, after) : describeLeftOver(before, target);
+    notes.push(...consequences.map((note) => `${before.name}: ${note}`));
   }
-  if (target.release === from) return { definition: activated, step: unchanged };
-  if (target.activated.version !== activated.version)
-    return refuse(
-      `${name} cannot go back to release ${target.release}, because its data has been migrated since. Correct the ` +
-        'source, run `npx decoraft release`, and deploy; a further migration can bring the old fields back. If the ' +
-        'migration has destroyed data, restore the backup from before it with `npx decoraft restore --at`',
-    );
-  const withdrawn = releases
-    .slice(targetAt + 1)
-    .map(({ table }) => ({ release: table.release, id: table.code?.id ?? '' }));
-  const ignoredFields = [...listFields(active), ...(activated.rollback?.ignoredFields ?? [])];
-  return {
-    // Clients and other machines may already use a new name.
-    definition: markRollback(withNames(target, active), { withdrawn, ignoredFields }),
-    step: { ...unchanged, to: target.release, notes: listConsequences(machine, target) },
-  };
+  return { definitions, step: { ...unchanged, to: target.release, notes } };
 }
 
-/** Returns a position in `releases`, or a negative number. */
-function findTarget({ active, releases }: Machine, to: RollbackRequest['to']): number {
-  const find = (release: number): number => releases.findLastIndex(({ table }) => table.release === release);
-  if (to === 'newest') return releases.length - 1;
-  return to === undefined ? Math.min(releases.length - 2, find(active.release)) : find(to);
+function listWithdrawn({ releases }: RunningApplication, target: DeployedRelease): Rollback['withdrawn'] {
+  const later = releases.includes(target)
+    ? releases.slice(releases.indexOf(target) + 1)
+    : releases.filter(({ release }) => release > target.release);
+  return later.map(({ id, release }) => ({ release, id }));
 }
 
-function listConsequences({ active, hasRuns }: Machine, target: ActivatedOperations): readonly string[] {
+/** Returns the table of a machine in a release. It keeps the active names, which clients may already use. */
+function findTable(
+  { machines }: ReplicaCore,
+  { activated: { machine } }: ActivatedOperations,
+  target: DeployedRelease,
+): ActivatedOperations | undefined {
+  const runnable = machines.find(machine)!.findRelease(target, target.arguments[machine]);
+  if (!runnable) return undefined;
+  // After a merge of two branches, the build may have another number for that code.
+  const code = { ...runnable.table.code!, release: target.release };
+  return toActivatedOperations(toDefinition({ ...runnable, table: { ...runnable.table, code } }));
+}
+
+function findRefusal(
+  { upgrades }: ReplicaCore,
+  active: ActivatedOperations,
+  target: ActivatedOperations,
+): string | undefined {
+  if (target.activated.version === active.activated.version) return upgrades.findMisfit(target);
+  return (
+    `${active.application} cannot go back to release ${target.release}, because the data of ${active.name} has been migrated since. ` +
+    'Correct the source, run `npx decoraft release`, and deploy; a further migration can bring the old fields back. If the ' +
+    'migration has destroyed data, restore the backup from before it with `npx decoraft restore --at`'
+  );
+}
+
+function describeLeftOver({ name }: ActivatedOperations, { release }: DeployedRelease): readonly string[] {
+  return [
+    `Release ${release} lacks this class. It keeps its data, and refuses new commands`,
+    `Its waiting timers, messages and runs continue. To stop them: decoraft pause ${name}`,
+    `A build without it only starts after: decoraft remove-machine ${name}`,
+  ];
+}
+
+function listConsequences(
+  { machines }: ReplicaCore,
+  active: ActivatedOperations,
+  target: ActivatedOperations,
+): readonly string[] {
   const notes: string[] = [];
   const note = (names: readonly string[], consequence: string): void => {
     if (names.length > 0) notes.push(`${consequence}: ${[...new Set(names)].join(', ')}`);
@@ -139,7 +220,7 @@ function listConsequences({ active, hasRuns }: Machine, target: ActivatedOperati
   const indexes = changed.filter((part) => part.startsWith(INDEX_PART) || isTableIndexPart(part));
   note(indexes, 'These indexes are unavailable until they have been built again');
 
-  if (hasRuns)
+  if (isWorkflow(machines.find(active.activated.machine)!.active.table))
     notes.push(
       `Runs that began on release ${active.release} continue with its code, and need a build that has it`,
       `To move them back too: decoraft runs upgrade ${active.name} --release ${active.release}`,

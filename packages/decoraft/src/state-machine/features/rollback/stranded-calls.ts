@@ -46,7 +46,8 @@ export function* searchStrandedCalls(
         continue;
       }
       const { dueMs, key, kind } = call;
-      yield { machine: target.name, command, kind, count: 1, dueMs, keys: key === undefined ? [] : [key] };
+      const { application, name: machine } = target;
+      yield { application, machine, command, kind, count: 1, dueMs, keys: key === undefined ? [] : [key] };
     }
   }
 }

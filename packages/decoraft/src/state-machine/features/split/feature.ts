@@ -8,7 +8,11 @@ import {
 } from '../../../protocol/index.js';
 import type { Message } from '../../replica/common/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import {
+  type ActivatedOperations,
+  getApplication,
+  toActivatedOperations,
+} from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/registry/seams.js';
 import type { Session } from '../../replica/sessions/sessions.js';
 import type { Backlogs } from './backlogs.js';
@@ -70,9 +74,9 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#exchange.messages.forward(neighbour, message);
   }
 
-  mayActivate({ id, table, version }: RegisteredMachine): boolean {
-    const { behaviours, entities } = this.#exchange.root;
-    if (entities.some((definition) => definition.machine === id && this.#mustCopy(definition))) return false;
+  mayActivate({ id, name, table, version }: RegisteredMachine): boolean {
+    const { behaviours } = this.#exchange.root;
+    if (this.#listCopiedApplications().includes(getApplication({ name, table }))) return false;
     if (!behaviours || behaviours.get(id) === hashBehaviour(version, table)) return true;
     // The next settings may be queued after an entity that needs this class. But a child that equals the root
     // must stay so: its hand-over may be in flight.
@@ -84,15 +88,26 @@ export class Split extends SplitGroup implements Feature, Ownership {
     const { activations } = this.#replica.machines;
     // The first entry of a new group would replace them.
     if (activations.semanticsVersion === undefined) return [];
+    const copied = this.#listCopiedApplications();
     return this.#exchange.root.entities.filter((definition) => {
       const own = activations.of(definition.machine)?.activated;
-      if (!this.#mustCopy(definition) || (own && own.version > definition.version)) return false;
+      if (!copied.includes(this.#getApplication(definition))) return false;
+      if (own && own.version > definition.version) return false;
       return JSON.stringify(own) !== JSON.stringify(definition);
     });
   }
 
-  #mustCopy({ machine, rollback }: MachineDefinition): boolean {
-    return (rollback ?? this.#replica.machines.activations.of(machine)?.activated.rollback) !== undefined;
+  /** Only the root knows the marks of rollbacks. If one machine has a mark, its whole application copies the root. */
+  #listCopiedApplications(): readonly string[] {
+    const { activations } = this.#replica.machines;
+    return this.#exchange.root.entities
+      .filter(({ machine, rollback }) => rollback ?? activations.of(machine)?.activated.rollback)
+      .map((definition) => this.#getApplication(definition));
+  }
+
+  #getApplication(definition: MachineDefinition): string {
+    const own = this.#replica.machines.activations.of(definition.machine);
+    return (own ?? toActivatedOperations(definition)).application;
   }
 
   sessionOpened(session: Session): void {

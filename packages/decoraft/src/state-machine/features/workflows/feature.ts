@@ -114,7 +114,7 @@ export class Workflows implements Feature {
       if (this.#getIndexes(machine).isBuilding) continue;
       for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
         const [code, releaseId, release] = key;
-        this.#core.pins.load(machine, RUN_PART, { code, releaseId, release });
+        this.#core.pins.assertKept(machine, RUN_PART, { code, releaseId, release });
       }
     }
   }

@@ -3,6 +3,7 @@ import {
   type Call,
   isIndex,
   isReservedMachine,
+  isWorkflow,
   type MachineId,
   type OperationKind,
   type Proposal,
@@ -197,6 +198,17 @@ export class CallChecker {
       this.authorize(call, checkAccess, () =>
         bound.readNew(bound.parse(call.args, checkAccess.principal, isApplied ? () => call.args : undefined)),
       );
+    if (kind === 'cmd' && !isApplied) this.#assertNotLeftOver(bound);
     return { bound, caller };
+  }
+
+  /** Work that was accepted before the rollback continues, so its runs still take signals and cancellations. */
+  #assertNotLeftOver({ machine, operation, where }: BoundOperation): void {
+    if (!this.#options.machines.activations.of(machine.id)?.isLeftOver) return;
+    if (isWorkflow(machine.table) && operation.name !== 'start') return;
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `${where}: an operator has rolled back the release that added this machine; deploy a newer release, or run \`decoraft rollback --undo\``,
+    );
   }
 }

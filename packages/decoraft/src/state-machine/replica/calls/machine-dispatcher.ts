@@ -18,9 +18,8 @@ export class MachineDispatcher {
   readonly #machines: MachineRegistry;
   readonly #codec: ValueCodec;
   readonly #calls: UserCalls;
-  /** The operations that were called at {@link #revision} of the activations, by machine and operation. */
+  /** The operations that were called since the last activation, by machine and operation. */
   readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
-  #revision = 0;
   /** Most calls of a batch have the same operation. */
   #lastBound: BoundOperation | undefined;
 
@@ -28,16 +27,14 @@ export class MachineDispatcher {
     this.#machines = machines;
     this.#codec = codec;
     this.#calls = calls;
+    machines.activations.onChange(() => {
+      this.#bound.clear();
+      this.#lastBound = undefined;
+    });
   }
 
   /** @throws DecoraftError `NotFound` for an unknown machine, `Unimplemented` for an unknown operation. */
   resolve(kind: OperationKind, call: Call): BoundOperation {
-    const { revision } = this.#machines.activations;
-    if (revision !== this.#revision) {
-      this.#revision = revision;
-      this.#bound.clear();
-      this.#lastBound = undefined;
-    }
     let bound = this.#lastBound;
     if (bound?.operation.id !== call.operation || bound.machine.id !== call.machine)
       bound = this.#bound.get(call.machine)?.get(call.operation);

@@ -36,21 +36,19 @@ export function refuseCall(problem: string): never {
 
 export class Receivers {
   readonly #group: ReceiverGroup;
-  /** The operations that were found at {@link #revision} of the activations, by caller, receiver and method. */
+  /** The operations that were found since the last activation, by caller, receiver and method. */
   readonly #found = new Map<string, BoundOperation>();
-  #revision = 0;
 
   constructor(group: ReceiverGroup) {
     this.#group = group;
+    group.machines.activations.onChange(() => this.#found.clear());
   }
 
   /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
   findOperation(origin: Origin, target: RefTarget): BoundOperation {
-    const { features, machines } = this.#group;
+    const { features } = this.#group;
     if (features.ownership.hasNeighbours && !hasPartitions(origin.machine.table))
       refuseCall('this group is split; send a message instead');
-    if (machines.activations.revision !== this.#revision) this.#found.clear();
-    this.#revision = machines.activations.revision;
     const id = `${origin.isLogged} ${origin.machine.id} ${target.method} ${target.machine}`;
     const bound = this.#found.get(id) ?? this.#bind(origin, target);
     this.#found.set(id, bound);
@@ -66,6 +64,7 @@ export class Receivers {
     const receiver = this.#findMachine(origin, name);
     if (!receiver.entityOptions || isWorkflow(receiver.table))
       refuseCall(`${name} is a ${receiver.entityOptions ? 'workflow' : 'single machine'}; send it a message`);
+    assertSameRelease(origin.machine, receiver);
     const operation = receiver.operations.get(operationId(method));
     if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);
     const call = { machine: receiver.id, operation: operation.id as OperationId, args: NO_BYTES };
@@ -86,4 +85,14 @@ export class Receivers {
     if (machines.find(hash)) machines.missedReceivers.add(hash);
     throw createBuildingError(`ref: ${problem}`);
   }
+}
+
+/** A class that a release adds can run although its application has not switched yet, or is rolled back. */
+function assertSameRelease(caller: RegisteredMachine, receiver: RegisteredMachine): void {
+  const own = caller.table.code;
+  const other = receiver.table.code;
+  if (own?.application === undefined || own.application !== other?.application || own.id === other.id) return;
+  throw createBuildingError(
+    `ref: ${caller.name} and ${receiver.name} run different releases of ${own.application}; deploy one that has both`,
+  );
 }

@@ -144,6 +144,8 @@ export interface HookFailed {
 export interface MachineUpgraded {
   readonly kind: 'machine-agreed';
   readonly index: number;
+  /** The project or package whose machines switch together. */
+  readonly application: string;
   /** The registered name of the machine. */
   readonly machine: string;
   /** The previous version; `undefined` for a new machine. */
@@ -151,14 +153,16 @@ export interface MachineUpgraded {
   readonly to: number;
   /** The number of the release that runs from now on. */
   readonly release: number;
-  /** False for a new machine, and if a deployment has only changed names, types or queries. */
+  /** False for a new machine, and if a deployment has changed neither the release nor the arguments. */
   readonly hasNewBehaviour: boolean;
 }
 
-/** Migrating the state of a machine has failed: the group keeps the current version. */
+/** A machine could not switch, as after a failed migration. All machines of its application keep their release. */
 export interface MigrationFailed {
   readonly kind: 'migration-failed';
   readonly index: number;
+  /** The project or package whose machines switch together. */
+  readonly application: string;
   /** The registered name of the machine. */
   readonly machine: string;
   /** The version that the machine keeps. */

@@ -17,12 +17,16 @@ import { FIRST_SEMANTICS, getSemantics, type Semantics } from '../../semantics/v
 export interface ActivatedOperations
   extends CallTable, Pick<OperationTable, 'arguments' | 'code' | 'fields' | 'machine' | 'names' | 'state'> {
   readonly activated: MachineDefinition;
+  /** See {@link getApplication}. */
+  readonly application: string;
   /** See {@link hashBehaviour}. */
   readonly behaviour: number;
   /** See `Code.release`. */
   readonly release: number;
   /** The newest release, while an operator has rolled it back. */
   readonly rolledBackFrom: number | undefined;
+  /** Whether its application is rolled back to a release without this class. The machine keeps its code and its data. */
+  readonly isLeftOver: boolean;
 }
 
 /** @throws DecoraftError `SchemaMismatch` if this build cannot read the table. */
@@ -32,9 +36,11 @@ export function toActivatedOperations(activated: MachineDefinition): ActivatedOp
   return {
     ...table,
     activated,
+    application: getApplication({ name: activated.name, table }),
     behaviour,
     release: table.code?.release ?? 1,
     rolledBackFrom: activated.rollback?.withdrawn.at(-1)?.release,
+    isLeftOver: isWithdrawn(activated, table),
     name: activated.name,
     operations: indexOperations(table),
   };
@@ -45,14 +51,41 @@ export function getFirstName({ name, names }: Pick<ActivatedOperations, 'name' |
   return names?.[0] ?? name;
 }
 
-/** Returns a table with the registered names of another. */
-export function withNames(
-  table: ActivatedOperations,
-  { name, names }: ActivatedOperations,
-): ActivatedOperations {
-  const { activated } = table;
-  const text = encodeOperationTable({ ...decodeOperationTable(activated.table, name), names });
-  return toActivatedOperations({ ...activated, name, table: text });
+/** Returns the name of the application of a machine. A class that lacks one forms its own, named like the machine. */
+export function getApplication({
+  name,
+  table,
+}: {
+  readonly name: string;
+  readonly table: Pick<OperationTable, 'code' | 'names'>;
+}): string {
+  return table.code?.application ?? table.names?.[0] ?? name;
+}
+
+/** Groups items by their application, in the order of first appearance. */
+export function groupByApplication<Item extends { readonly application: string }>(
+  items: readonly Item[],
+): ReadonlyMap<string, readonly [Item, ...Item[]]> {
+  const groups = new Map<string, [Item, ...Item[]]>();
+  for (const item of items) {
+    const group = groups.get(item.application);
+    if (group) group.push(item);
+    else groups.set(item.application, [item]);
+  }
+  return groups;
+}
+
+export function toDefinition({ id, name, table, version }: RegisteredMachine): MachineDefinition {
+  return { machine: id, name, version, table: encodeOperationTable(table) };
+}
+
+/** Whether an operator has rolled this code back, so that the group must not switch to it by itself. */
+export function isWithdrawn(
+  active: MachineDefinition | undefined,
+  { code }: Pick<ActivatedOperations, 'code'>,
+): boolean {
+  const withdrawn = active?.rollback?.withdrawn ?? [];
+  return withdrawn.some(({ id, release }) => id === code?.id && release === code.release);
 }
 
 /** Returns tables by the hash of each name that their machines have had. */
@@ -77,6 +110,12 @@ export class ActivatedVersions {
   #byId: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   #byName: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   #semantics = FIRST_SEMANTICS;
+  readonly #listeners: (() => void)[] = [];
+
+  /** For caches that hold classes. If they waited for their next use, they would keep an old release in the heap. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
 
   /** The rules for the entry being applied; between entries, those for the next entry. */
   get semantics(): Semantics {
@@ -107,8 +146,16 @@ export class ActivatedVersions {
     return this.all.filter(({ machine }) => !isSystemMachine(machine));
   }
 
-  activate(table: ActivatedOperations): void {
-    this.restore([...this.#byId.values(), table]);
+  /** The tables of each application. The first one has the release that the application runs. */
+  get byApplication(): ReadonlyMap<string, readonly [ActivatedOperations, ...ActivatedOperations[]]> {
+    const tables = [...this.#byId.values()];
+    return groupByApplication(
+      tables.toSorted((one, other) => Number(one.isLeftOver) - Number(other.isLeftOver)),
+    );
+  }
+
+  activate(...tables: readonly ActivatedOperations[]): void {
+    this.restore([...this.#byId.values(), ...tables]);
   }
 
   deactivate(machine: MachineId): void {
@@ -122,6 +169,7 @@ export class ActivatedVersions {
     this.#byName = indexByNames([...this.#byId.values()]);
     this.#semantics = getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version);
     this.revision += 1;
+    for (const listener of this.#listeners) listener();
   }
 }
 

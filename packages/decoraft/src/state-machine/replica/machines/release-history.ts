@@ -1,22 +1,18 @@
 import { ByteReader, ByteWriter } from '../../../base/index.js';
-import {
-  isSystemMachine,
-  type MachineDefinition,
-  type MachineId,
-  readMachineDefinition,
-  readMany,
-  writeMachineDefinition,
-} from '../../../protocol/index.js';
+import { type Code, type MachineId, type OperationTable, readMany } from '../../../protocol/index.js';
 import type { Section } from '../common/sections.js';
-import { type ActivatedOperations, toActivatedOperations } from './machine-versions.js';
+import type { ActivatedOperations } from './machine-versions.js';
 
-export interface DeployedRelease {
-  readonly table: ActivatedOperations;
-  /** The log time of the switch to it, which is equal for all machines of one deployment; 0 if unknown. */
+/** It has no operation tables, because the code of the release has them. */
+export interface DeployedRelease extends Pick<Code, 'id' | 'release'> {
+  readonly application: string;
+  /** The log time of the switch to it; 0 if unknown. */
   readonly timeMs: number;
+  /** The arguments of the constructor of each machine that has run it. */
+  readonly arguments: Readonly<Record<MachineId, OperationTable['arguments']>>;
 }
 
-/** The last releases that the group has run, so that an operator can return to one. Replicated. */
+/** The last releases of each application that the group has run, so that an operator can return to one. Replicated. */
 export class ReleaseHistory {
   readonly section: Section = {
     name: 'releases',
@@ -39,51 +35,52 @@ export class ReleaseHistory {
   retiredIndex = 0;
   #releases: readonly DeployedRelease[] = [];
 
-  /** The oldest first. Empty until the machine's second release. The last is active, unless it was rolled back. */
-  list(machine: MachineId): readonly DeployedRelease[] {
-    return this.#releases.filter(({ table }) => table.activated.machine === machine);
+  /** The oldest first. Empty until the second release. The last is active, unless it was rolled back. */
+  list(application: string): readonly DeployedRelease[] {
+    return this.#releases.filter((each) => each.application === application);
   }
 
-  /** Must be called when the entry at `index` removes a machine. */
-  forget(machine: MachineId, index: number): void {
-    this.retiredIndex = index;
-    this.#releases = this.#releases.filter(({ table }) => table.activated.machine !== machine);
+  forget(application: string): void {
+    this.#releases = this.#releases.filter((each) => each.application !== application);
   }
 
-  /** Must be called when the group has switched to the build of its members. */
-  add(before: ActivatedOperations, after: ActivatedOperations, timeMs: number, maxKept: number): void {
-    const { machine } = after.activated;
-    if (before.release === after.release || isSystemMachine(machine)) return;
-    const own = this.list(machine);
-    const activeAt = own.findLastIndex(({ table }) => table.release === before.release);
+  /** Must be called when the group has switched an application to the build of its members. */
+  add(before: DeployedRelease, after: DeployedRelease, maxKept: number): void {
+    const own = this.list(after.application);
+    const activeAt = own.findLastIndex(({ release }) => release === before.release);
+    const timeMs = own[activeAt]?.timeMs ?? 0;
+    if (before.release === after.release) {
+      // Other arguments, or the next draft in development.
+      this.#releases = this.#releases.map((each) => (each === own[activeAt] ? { ...after, timeMs } : each));
+      return;
+    }
     // The releases after the active one were rolled back. The next rollback must not return to them.
-    const kept = [
-      ...own.filter((_, at) => at < activeAt),
-      { table: before, timeMs: own[activeAt]?.timeMs ?? 0 },
-      { table: after, timeMs },
-    ];
-    this.#releases = [...this.#releases.filter((each) => !own.includes(each)), ...kept.slice(-maxKept)];
+    const kept = [...own.filter((_, at) => at < activeAt), { ...before, timeMs }, after];
+    this.forget(after.application);
+    this.#releases = [...this.#releases, ...kept.slice(-maxKept)];
   }
 }
 
-/** Whether an operator has rolled this code back, so that the group must not switch to it by itself. */
-export function isWithdrawn(
-  active: MachineDefinition | undefined,
-  { code }: Pick<ActivatedOperations, 'code'>,
-): boolean {
-  const withdrawn = active?.rollback?.withdrawn ?? [];
-  return withdrawn.some(({ id, release }) => id === code?.id && release === code.release);
+/** @param tables A value of `ActivatedVersions.byApplication`. */
+export function toDeployedRelease(tables: readonly ActivatedOperations[], timeMs = 0): DeployedRelease {
+  const { application, code, release } = tables[0]!;
+  const byMachine = tables.map((table) => [table.activated.machine, table.arguments ?? []] as const);
+  return { application, id: code?.id ?? '', release, timeMs, arguments: Object.fromEntries(byMachine) };
 }
 
 function writeReleases(writer: ByteWriter, releases: readonly DeployedRelease[]): ByteWriter {
   writer.u32(releases.length);
-  for (const { table, timeMs } of releases) writeMachineDefinition(writer.f64(timeMs), table.activated);
+  for (const { application, arguments: byMachine, id, release, timeMs } of releases)
+    writer.text(application).text(id).u32(release).f64(timeMs).text(JSON.stringify(byMachine));
   return writer;
 }
 
 function readReleases(reader: ByteReader): readonly DeployedRelease[] {
   return readMany(reader, () => ({
+    application: reader.text(),
+    id: reader.text(),
+    release: reader.u32(),
     timeMs: reader.f64(),
-    table: toActivatedOperations(readMachineDefinition(reader)),
+    arguments: JSON.parse(reader.text()) as DeployedRelease['arguments'],
   }));
 }

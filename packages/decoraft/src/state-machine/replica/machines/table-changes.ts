@@ -25,6 +25,7 @@ export function describeUpgrade(
   return {
     kind: 'machine-agreed',
     index,
+    application: after.application,
     machine: after.name,
     from: before?.activated.version,
     to: after.activated.version,

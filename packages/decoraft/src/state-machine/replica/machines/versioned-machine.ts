@@ -1,22 +1,18 @@
 /**
  * # Releases at run time
  *
- * A build has the newest class of a machine, and the classes of its releases. The group records the fingerprint
- * of the code that is active, and each replica runs the class that has it. Numbers only decide between equal
- * fingerprints, so releases may be skipped, repeated, or made on two branches. A class is loaded when it is first
- * needed.
+ * A build has the newest class of a machine, and the classes of its releases. The group records the ID of the code
+ * that is active, and each replica runs exactly that code. Numbers only decide between equal IDs, so releases may be
+ * skipped, repeated, or made on two branches.
+ *
+ * One class keeps all modules of its release in the heap. So a machine only holds its newest and its active class for
+ * good. It loads any other when a replay, a run or a migration needs it, and caches it until `unload`.
  *
  * The registered name appears in errors that a command can catch and store. So it is recorded like the
  * arguments of the constructor, and a new name is a switch to another instance.
  */
-import { DecoraftError, withoutLimits } from '../../../base/index.js';
-import {
-  BUNDLE_PART,
-  type Code,
-  hasTables,
-  type MachineId,
-  type OperationTable,
-} from '../../../protocol/index.js';
+import { DecoraftError, withoutTimeLimit } from '../../../base/index.js';
+import { BUNDLE_PART, type Code, type MachineId, type OperationTable } from '../../../protocol/index.js';
 import { resetMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import {
@@ -62,6 +58,8 @@ export interface VersionedMachineOptions {
 /** The version of a stored state, and the arguments and names of the instance that has written it. */
 type Start = Pick<OperationTable, 'arguments' | 'names' | 'version'>;
 
+type ReleaseName = Pick<Code, 'id' | 'release'>;
+
 /** A registered machine with all its classes, one of which is active. */
 export class VersionedMachine {
   readonly id: MachineId;
@@ -71,9 +69,12 @@ export class VersionedMachine {
   readonly firstName: string;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
-  readonly #loaded: RegisteredMachine[];
+  /** Instances of other classes, or with other arguments or names, than the newest. */
+  #others: RegisteredMachine[] = [];
   /** The steps that lead to each class, by their start. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
+  /** The classes that {@link findCode} has returned. `Release.load` only finds them again while they are in the heap. */
+  readonly #pinned = new Set<MachineClass>();
   #active: RegisteredMachine;
   #newest: RegisteredMachine;
 
@@ -84,7 +85,6 @@ export class VersionedMachine {
     this.name = newest.name;
     this.firstName = newest.table.names?.[0] ?? newest.name;
     this.#active = this.#newest = options.connect(newest);
-    this.#loaded = [this.newest];
   }
 
   /** The bundle of the class that was registered. Only {@link refresh} changes it. */
@@ -110,11 +110,10 @@ export class VersionedMachine {
       const instance = createReleasedInstance(original, type);
       const formerNames = before.table.names?.slice(0, -1);
       newest = this.#options.connect(validateMachine(this.name, instance, before.entityOptions, formerNames));
-      // First, so that `select` prefers it to an instance of the same class that has replayed old entries.
-      this.#loaded.unshift(newest);
     }
     replaceInstance(before.instance, newest.instance);
     this.#newest = newest;
+    this.unload();
     return newest !== before;
   }
 
@@ -123,12 +122,21 @@ export class VersionedMachine {
     return this.#active;
   }
 
+  /** The newest is first, so that `select` prefers it to an instance of its class that has replayed old entries. */
+  get #loaded(): readonly RegisteredMachine[] {
+    return [this.#newest, this.#active, ...this.#others];
+  }
+
+  /** Lets go of all classes but the newest and the active one. */
+  unload(): void {
+    this.#others = [];
+    this.#steps.clear();
+    this.#pinned.clear();
+  }
+
   /** Whether the data of a release may have tables, although the newest class has none. */
   get hasDroppedTables(): boolean {
-    return (this.newest.table.code?.migrations ?? []).some(({ dropped, from }) => {
-      const type = dropped && this.#findClass(from);
-      return type && hasTables(getDefinition(type).table.state);
-    });
+    return (this.newest.table.code?.migrations ?? []).some(({ dropsTable }) => dropsTable);
   }
 
   /**
@@ -169,29 +177,49 @@ export class VersionedMachine {
    */
   become(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
     updatePendingFields(runnable, table);
+    if (runnable !== this.#active) this.unload();
     this.#active = runnable;
   }
 
   /**
-   * Activates a class, and passes the state to it.
+   * Gives a class the state of the active one, which stays unchanged. {@link become} or {@link freeState} must follow.
    *
-   * @throws DecoraftError Like {@link takeState}; the active one is unchanged then.
+   * @throws DecoraftError Like {@link takeState}.
    */
-  switchTo(runnable: RegisteredMachine, table: ActivatedOperations): void {
+  passState(runnable: RegisteredMachine, table: ActivatedOperations): void {
     const before = this.#active;
-    if (before === runnable) return this.become(runnable, table);
+    if (before === runnable) return;
+    // Left by a try that has failed.
+    initialRows.delete(runnable.instance);
     updatePendingFields(runnable, table);
     restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
-    this.#active = runnable;
-    // Frees the old state.
-    withoutLimits(() => resetMachineState(before, before.initial));
   }
 
-  /** Activates a class with its initial state. On some replicas, it may have the state of a removed machine. */
-  restart(runnable: RegisteredMachine, table: ActivatedOperations): void {
+  /** Prepares a class for the first activation. On some replicas, it may still have the state of a removed machine. */
+  initialize(runnable: RegisteredMachine, table: ActivatedOperations, { isReused = false }): void {
+    initialRows.delete(runnable.instance);
     updatePendingFields(runnable, table);
+    if (isReused) resetMachineState(runnable, runnable.initial);
+  }
+
+  /** Frees the state that a class holds, unless the class is active. */
+  freeState(runnable: RegisteredMachine): void {
+    if (runnable === this.#active || runnable.entityOptions) return;
+    initialRows.delete(runnable.instance);
     resetMachineState(runnable, runnable.initial);
-    this.#active = runnable;
+  }
+
+  /** Returns the ID of the release with this number, if this build has the class in it. Loads nothing. */
+  findReleaseId(release: number): string | undefined {
+    const { code } = this.newest.table;
+    if (code?.release === release) return code.id;
+    return this.#definition.releases?.findLast(({ number }) => number === release)?.id;
+  }
+
+  /** Returns the class of a release under the active names, or `undefined` if this build lacks it. */
+  findRelease(code: ReleaseName, args = this.#active.table.arguments ?? []): RegisteredMachine | undefined {
+    const type = this.#findClass(code.id, code.release);
+    return type && this.#instantiate(type, { arguments: args, names: this.#active.table.names });
   }
 
   /** Returns the class of a pin, if this build has kept it. */
@@ -199,30 +227,31 @@ export class VersionedMachine {
     for (const type of this.#listClasses({ id: releaseId, release })) {
       const fingerprint = getDefinition(type).table.code?.fingerprint ?? {};
       if (fingerprint[BUNDLE_PART] !== code && fingerprint[part] !== code) continue;
+      this.#pinned.add(type);
       return type;
     }
     return undefined;
   }
 
   /** Yields the classes that may have the recorded code, the best match first. */
-  *#listClasses(recorded: Pick<Code, 'id' | 'release'> | undefined): Iterable<MachineClass> {
-    const newest = this.newest.instance.constructor as MachineClass;
-    const releases = this.#definition.releases?.toReversed() ?? [];
-    const isNewest = this.newest.table.code?.id === recorded?.id;
-    if (isNewest && this.newest.table.code?.release === recorded?.release) yield newest;
-    // After a revert, two files have the same ID. Another version of the bundler may have written the second.
-    for (const release of releases.filter(({ id }) => id === recorded?.id))
-      if (getDefinition(release.load()).table.code?.release === recorded?.release) yield release.load();
-    const sameId = isNewest ? newest : recorded && this.#findClass(recorded.id);
-    if (sameId) yield sameId;
-    // A class with another ID may still have all parts of the recorded fingerprint.
-    yield newest;
-    for (const release of releases) yield release.load();
+  *#listClasses(recorded: ReleaseName | undefined): Iterable<MachineClass> {
+    const named = recorded && this.#findClass(recorded.id, recorded.release);
+    if (named) yield named;
+    if (this.newest.table.code?.application !== undefined) return;
+    // This class runs from its sources. Code with another ID may still have all parts of the recorded fingerprint.
+    yield this.newest.instance.constructor as MachineClass;
+    for (const release of this.#definition.releases?.toReversed() ?? []) yield release.load();
   }
 
-  #findClass(id: string): MachineClass | undefined {
-    const release = this.#definition.releases?.findLast((each) => each.id === id);
-    return release?.load() ?? this.#options.project?.findDraft(this.#definition, id);
+  /** @param number Decides between releases with the same ID, which exist after a revert. */
+  #findClass(id: string, number?: number): MachineClass | undefined {
+    const loaded = this.#loaded.filter(({ table }) => table.code?.id === id);
+    const releases = this.#definition.releases?.filter((release) => release.id === id) ?? [];
+    const numbered = releases.find((release) => release.number === number);
+    const known = loaded.find(({ table }) => !numbered || table.code?.release === number);
+    if (known) return known.instance.constructor as MachineClass;
+    const release = numbered ?? releases.at(-1);
+    return withoutTimeLimit(() => release?.load() ?? this.#options.project?.findDraft(this.#definition, id));
   }
 
   #instantiate(
@@ -240,7 +269,7 @@ export class VersionedMachine {
     const name = names?.at(-1) ?? this.firstName;
     const validated = validateMachine(name, instance, this.newest.entityOptions, names?.slice(0, -1));
     const runnable = this.#options.connect(validated);
-    this.#loaded.push(runnable);
+    this.#others.push(runnable);
     return runnable;
   }
 
@@ -270,8 +299,6 @@ export class VersionedMachine {
 
 function updatePendingFields(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
   const { initial, instance, pending } = runnable;
-  // Left by a switch that has failed.
-  initialRows.delete(instance);
   // A command may have changed them.
   pending.reset(instance);
   pending.replace(getPendingFields(runnable, table), initial);

@@ -108,8 +108,10 @@ export interface Instances {
   /** Called when the whole replica is restored. */
   restored?(): void;
 
-  /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
+  /** Called before the machine changes its table, and perhaps its class. Must not throw. */
   beforeSwitch(isOtherClass: boolean): void;
+  /** Removes up to `limit` instances of earlier classes from the heap, and returns their number. */
+  evictReplaced?(limit: number): number;
   /** Called when the group has activated other code. @param before See `hashBehaviour`. */
   behaviourChanged?(before: number): void;
 }

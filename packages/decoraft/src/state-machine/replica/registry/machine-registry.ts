@@ -17,7 +17,7 @@ import type { Receiver } from '../execution/requests.js';
 import { findDefinition } from '../machines/definition.js';
 import { createInspector, type StateInspector } from './inspector.js';
 import type { InstanceKeys, Instances } from './instances.js';
-import { type ActivatedOperations, ActivatedVersions } from '../machines/machine-versions.js';
+import { type ActivatedOperations, ActivatedVersions, getApplication } from '../machines/machine-versions.js';
 import { createUnregisteredError } from '../machines/mismatches.js';
 import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from '../machines/registration.js';
 import { createReleasedInstance } from '../machines/released-instance.js';
@@ -83,6 +83,7 @@ export class MachineRegistry {
     const newest = validateMachine(name, instance, getEntityOptions(instance), formerNames);
     const names = [...formerNames, name];
     for (const each of names) this.#assertUnused(each);
+    this.#assertOneRelease(newest);
     this.#add(newest);
     for (const each of names) this.#idsByName.set(machineId(each), newest.id);
   }
@@ -102,6 +103,33 @@ export class MachineRegistry {
       // Throws if the new class would lose stored data.
       if (activated) machine.select(activated);
     }
+  }
+
+  /** Lets go of the releases that are neither the newest nor active. A later use loads them again. */
+  unload(): void {
+    for (const machine of this.#machines.values()) {
+      if (this.isRemoved(machine.id)) machine.become(machine.newest, undefined);
+      machine.unload();
+    }
+  }
+
+  /** See `Instances.evictReplaced`. */
+  evictReplaced(limit: number): void {
+    let left = limit;
+    for (const instances of this.#instances.values()) left -= instances.evictReplaced?.(left) ?? 0;
+  }
+
+  #assertOneRelease({ name, table }: RegisteredMachine): void {
+    const application = getApplication({ name, table });
+    const other = [...this.runnable()].find(
+      (each) => getApplication(each) === application && each.table.code?.id !== table.code?.id,
+    );
+    if (!other) return;
+    throw new DecoraftError(
+      'InvalidArgument',
+      `the machines ${other.name} and ${name} have different releases of ${application}, which switches as a whole; ` +
+        'run `npx decoraft generate`, and check that no two packages or installed versions have that name',
+    );
   }
 
   #assertUnused(name: string): void {

@@ -20,6 +20,11 @@ export class PinnedCode implements CodePins {
     return { code: fingerprint[BUNDLE_PART] ?? fingerprint[part]!, releaseId: id, release };
   }
 
+  /** Throws like {@link load}, but does not load a release that the build lists. */
+  assertKept(id: MachineId, part: string, pin: CodePin): void {
+    if (this.#machines.find(id)!.findReleaseId(pin.release) !== pin.releaseId) this.load(id, part, pin);
+  }
+
   load(id: MachineId, part: string, pin: CodePin): MachineClass {
     const { release, releaseId } = pin;
     const machine = this.#machines.find(id)!;

@@ -1,5 +1,6 @@
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineDefinition } from '../../../protocol/index.js';
+import { initialRows } from '../../state/table-fields.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import { toActivatedOperations } from '../machines/machine-versions.js';
 import type { MachineView } from '../execution/machine-views.js';
@@ -59,6 +60,8 @@ export function decodeMachines(
   return {
     install() {
       for (const { install, table, version } of decoded) {
+        // Left by a switch that has failed, or that this snapshot interrupts.
+        initialRows.delete(version.instance);
         machines.find(version.id)!.become(version, table);
         install();
       }
