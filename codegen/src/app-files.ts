@@ -62,16 +62,15 @@ function findPackage(sourcePath: string, root: string): string {
   return isInProject(sourcePath) && !isInProject(manifest) ? root : dirname(manifest ?? sourcePath);
 }
 
-/** Uses the top-level folder that has all classes, such as `src`. So a class in a new subfolder moves no import. */
+/** Prefers `src`, then the top-level folder that has all classes, so that a class in a new folder rarely moves them. */
 function emitFiles(
   home: string,
   classes: readonly AppClass[],
   options: GenerateOptions,
 ): readonly GeneratedFile[] {
   if (classes.length === 0) return [];
-  const folder = findShared(
-    classes.map(({ sourcePath }) => relative(home, dirname(sourcePath)).split('/')[0]!),
-  );
+  const folders = classes.map(({ sourcePath }) => relative(home, dirname(sourcePath)).split('/')[0]!);
+  const folder = folders.includes('src') ? 'src' : findShared(folders);
   const directory = getOutputDirectory(join(home, folder ?? ''), options);
   const extension = findShared(classes.map(({ sourcePath }) => getExtension(sourcePath))) ?? '.ts';
   const importExtension = readImportExtensions(options)(directory);

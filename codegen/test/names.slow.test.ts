@@ -29,11 +29,8 @@ const listProblems = ({ problems }: GenerateResult) =>
 test('one pair of files lists the classes of all folders, and goes with the last name', () => {
   const workspace = createWorkspace({ 'src/a/note.machine.ts': IMPORTS + machine('Note', named('notes')) });
   expect(getText(generate(workspace), 'src/generated/server.ts')).toContain('notes: (): Entities<Note>');
-  workspace.write(
-    'src/b/note.machine.ts',
-    IMPORTS + machine('Note', "static readonly singleton = 'top-note'"),
-  );
-  const partial = getText(generate(workspace, ['src/b/note.machine.ts']), 'src/generated/client.ts');
+  workspace.write('b/note.machine.ts', IMPORTS + machine('Note', "static readonly singleton = 'top-note'"));
+  const partial = getText(generate(workspace, ['b/note.machine.ts']), 'src/generated/client.ts');
   expect(partial).toContain("notes: (options) => NoteClient.entities(cluster, 'notes', options),");
   expect(partial).toContain("'top-note': (options) => new NoteClient2(cluster, 'top-note', options),");
   expect(getText(generate(workspace), 'src/generated/client.ts')).toBe(partial);
@@ -41,8 +38,8 @@ test('one pair of files lists the classes of all folders, and goes with the last
   expect(text).toMatch(/\/notes\/\{\w+\}\/touch/);
   expect(text).toContain('/top-note/touch');
 
-  for (const folder of ['a', 'b'])
-    workspace.write(`src/${folder}/note.machine.ts`, IMPORTS + machine('Note', ''));
+  for (const folder of ['src/a', 'b'])
+    workspace.write(`${folder}/note.machine.ts`, IMPORTS + machine('Note', ''));
   const orphans = generate(workspace).orphans.map((path) => workspace.short(path));
   expect(orphans).toEqual(['src/generated/client.ts', 'src/generated/server.ts']);
 });

@@ -37,7 +37,7 @@ beforeAll(async () => {
       peers,
       machines: { visits: new Counter(), users: new KeyValue() },
       membership: true,
-      groups: { orders: () => ({ machines: { stock: new Counter(), customers: new KeyValue() } }) },
+      groups: { orders: () => ({ machines: { stock: new Counter(), users: new KeyValue() } }) },
       services: {
         greeter: id === 'a' ? greeter : new Greeter(),
         host: new Greeter('welcome'),
@@ -61,7 +61,7 @@ async function callAll(round: number): Promise<void> {
     new CounterClient(cluster, 'visits').add(1),
     new CounterClient(orders, 'stock').add(2),
     new KeyValueClient(cluster, 'users').set('round', `${round}`),
-    new KeyValueClient(orders, 'customers').set('round', `${-round}`),
+    new KeyValueClient(orders, 'users').set('round', `${-round}`),
     new GreeterClient(at, 'host').greet('Ada'),
     at.service('adder').call('add', [round, 1]),
   ]);

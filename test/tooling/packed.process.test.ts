@@ -97,6 +97,7 @@ it('the code generator runs from its package and writes the files that the examp
     'account.client.ts',
     'account.operations.ts',
     'account.table.ts',
+    'application.release.ts',
     'balances.client.ts',
     'balances.operations.ts',
     'balances.table.ts',
@@ -109,6 +110,7 @@ it('the code generator runs from its package and writes the files that the examp
     'chat.client.ts',
     'chat.operations.ts',
     'chat.table.ts',
+    'client.ts',
     'company.client.ts',
     'company.operations.ts',
     'company.table.ts',
@@ -149,6 +151,7 @@ it('the code generator runs from its package and writes the files that the examp
     'purse.client.ts',
     'purse.operations.ts',
     'purse.table.ts',
+    'server.ts',
     'team.client.ts',
     'team.operations.ts',
     'team.table.ts',
@@ -367,7 +370,7 @@ describe('a new project', () => {
   });
 
   it('npm run check finds no problems', { tags: 'long' }, async () => {
-    expect(await runIn(project, 'npm', 'run', 'check')).toContain('5 files up to date.');
+    expect(await runIn(project, 'npm', 'run', 'check')).toContain('8 files up to date.');
   });
 
   it('npm start runs three nodes, npm run client calls them, and Ctrl+C stops them', async () => {

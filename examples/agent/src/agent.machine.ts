@@ -7,6 +7,7 @@ const MAX_TICKETS = 1_000;
 
 /** Reads one ticket. It declares no `access`, so users reach it only through their agents. */
 export class Reader extends Workflow {
+  static readonly entities = 'readers';
   static override readonly retentionMs = HOUR_MS;
 
   @workflow *run(ticket: number, topic: string): Steps<boolean> {
@@ -17,6 +18,7 @@ export class Reader extends Workflow {
 
 /** Writes a daily report on support tickets. Its ID is that of its user, who can so have only one. */
 export class Agent extends Workflow {
+  static readonly entities = 'agents';
   static override readonly access = 'owner';
 
   private notes: string[] = [];
@@ -48,7 +50,7 @@ export class Agent extends Workflow {
 
   private *read(topic: string): Steps<string> {
     const tickets = yield* this.service<Tools>('tools').listTickets(MAX_TICKETS);
-    const readers = tickets.map((ticket) => this.asSystem.child(Reader, 'readers').run(ticket, topic));
+    const readers = tickets.map((ticket) => this.asSystem.child(Reader).run(ticket, topic));
     const matches = yield* this.all(readers, { limit: 50 });
     return `${matches.filter(Boolean).length} of ${tickets.length} tickets`;
   }

@@ -4,6 +4,8 @@ export type ToolCall = { tool: 'read' } | { tool: 'publish'; text: string } | { 
 
 /** Stands in for a language model and a help desk, so that the example needs no account. */
 export class Tools extends RpcService {
+  static readonly service = 'tools';
+
   @rpc async chooseTool(topic: string, notes: string[]): Promise<ToolCall> {
     if (notes.length === 0) return { tool: 'read' };
     if (notes.length === 1) return { tool: 'publish', text: `${notes[0]} are about ${topic}.` };

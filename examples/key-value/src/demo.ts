@@ -7,7 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, connect } from 'decoraft/client';
-import { KeyValueClient } from './generated/key-value.client.js';
+import { createAppClient } from './generated/client.js';
+import type { KeyValueClient } from './generated/key-value.client.js';
 import { freePeers, NodeProcess, until } from './node-process.js';
 
 const WRITES = 2_000;
@@ -37,7 +38,7 @@ try {
 }
 
 async function runDemo(cluster: Cluster): Promise<void> {
-  const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 30_000 });
+  const users = createAppClient(cluster).users.with({ timeoutMs: 30_000 });
   const events: string[] = [];
   await users.onInserted(({ key }) => events.push(key));
   const oldLeader = await findLeader(cluster);
@@ -105,7 +106,7 @@ async function findLeader(cluster: Cluster, other?: NodeProcess): Promise<NodePr
 /** Counts the keys that one node has stored locally. */
 async function countPresent(node: NodeProcess, keys: ReadonlySet<string>): Promise<number> {
   await using cluster = await connect([node.address], options);
-  const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local', timeoutMs: 30_000 });
+  const users = createAppClient(cluster).users.with({ consistency: 'local', timeoutMs: 30_000 });
   const found = await Promise.all(
     [...keys].map(async (key) => (await users.get(key)) === key.replace('key', 'value')),
   );

@@ -2,6 +2,8 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 /** A replicated map from strings to strings. */
 export class KeyValue extends StateMachine {
+  static readonly singleton = 'users';
+
   /** With authentication, a caller needs the secret or a token with this role. */
   static override readonly roles = ['decoraft:backend'];
 

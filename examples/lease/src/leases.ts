@@ -1,17 +1,17 @@
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
-import { LeasesClient } from './generated/leases.client.js';
-import { Leases } from './generated/operations.js';
+import { createAppClient } from './generated/client.js';
+import { machines } from './generated/server.js';
 
 const address = '127.0.0.1:2107';
 const node = await startNode({
   id: 'a',
   dataDir: './data/leases',
   peers: { a: address },
-  machines: { leases: new Leases() },
+  machines,
 });
 const cluster = await connect([address]);
-const leases = new LeasesClient(cluster, 'leases');
+const { leases } = createAppClient(cluster);
 
 const expired = leases.onExpired('printer');
 await expired.ready;

@@ -9,6 +9,7 @@ export interface CartItem {
 
 /** The seats that one user holds, in all shows. Its key is the ID of that user. */
 export class Cart extends StateMachine {
+  static readonly entities = 'carts';
   static override readonly access = 'owner';
 
   private items: readonly CartItem[] = [];

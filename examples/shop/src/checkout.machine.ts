@@ -4,14 +4,15 @@ import type { Payments } from './payments.service.js';
 import { Show } from './show.machine.js';
 
 export class Checkout extends Workflow {
+  static readonly entities = 'checkouts';
   static override readonly access = Workflow.starterOnly;
 
   @workflow *run(showId: string, seats: string[], card: Secret): Steps<string> {
     if (!/^\w{1,64}$/.test(card.reveal())) throw new Error('This card is invalid.');
     const orderId = this.context.randomUUID();
-    const show = this.call(Show, 'shows', showId);
+    const show = this.call(Show, showId);
     // Orders are closed to users. This key is safe, because the buyer cannot choose it.
-    const order = this.asSystem.call(Order, 'orders', orderId);
+    const order = this.asSystem.call(Order, orderId);
     const payments = this.service<Payments>('payments');
     const cents = yield* show.lock(seats).withUndo(() => show.unlock(seats));
     yield* order.open(showId, seats, cents).withUndo(() => order.mark('declined'));

@@ -3,6 +3,7 @@ import { MAX_MESSAGE_LENGTH, SHOWS } from './catalog.js';
 
 /** The chat of one show. */
 export class Lobby extends StateMachine {
+  static readonly entities = 'lobbies';
   static override readonly access: AccessRule<Lobby> = (_caller, key) => SHOWS.has(key);
 
   private readonly messages = table<number, { author: string; text: string }>();

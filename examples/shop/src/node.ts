@@ -1,17 +1,12 @@
-import { entities, startNode } from 'decoraft/server';
-import { Cart, Checkout, Lobby, Order, Payments, Show } from './generated/operations.js';
+import { startNode } from 'decoraft/server';
+import { Payments } from './generated/operations.js';
+import { machines } from './generated/server.js';
 
 const paymentUrl = process.env['PAYMENT_URL'];
 if (!paymentUrl) throw new Error('set PAYMENT_URL to the address of the payment provider');
 
 await startNode({
   origins: process.env['PAGE_ORIGIN']?.split(',') ?? [],
-  machines: {
-    shows: entities(Show),
-    carts: entities(Cart),
-    orders: entities(Order),
-    checkouts: entities(Checkout),
-    lobbies: entities(Lobby),
-  },
+  machines,
   services: { payments: new Payments(paymentUrl) },
 });

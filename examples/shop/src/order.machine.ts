@@ -13,6 +13,8 @@ export interface OrderDetails {
 
 /** The lasting record of a checkout. Users reach it only through its indexes. */
 export class Order extends StateMachine {
+  static readonly entities = 'orders';
+
   private details: OrderDetails | undefined = undefined;
 
   @index({ access: 'owner' })

@@ -6,6 +6,8 @@ export class Declined extends Error {
 
 /** Declares no roles, so users reach it only through a checkout. */
 export class Payments extends RpcService {
+  static readonly service = 'payments';
+
   constructor(private readonly url: string) {
     super();
   }

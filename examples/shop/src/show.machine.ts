@@ -13,6 +13,7 @@ interface Hold {
 
 /** The seats of one show. */
 export class Show extends StateMachine {
+  static readonly entities = 'shows';
   static override readonly access: AccessRule<Show> = (_caller, key) => SHOWS.has(key);
 
   private readonly holds = new Map<string, Hold>();
@@ -32,7 +33,7 @@ export class Show extends StateMachine {
     const expiresMs = this.context.time + HOLD_MS;
     const timer = this.schedule(HOLD_MS, 'expire', seat);
     this.holds.set(seat, { buyer, cents, expiresMs, timer, isLocked: false });
-    this.send(Cart, 'carts', buyer).add({ show: this.key, seat, cents, expiresMs });
+    this.send(Cart, buyer).add({ show: this.key, seat, cents, expiresMs });
   }
 
   @cmd release(seat: string): void {
@@ -89,6 +90,6 @@ export class Show extends StateMachine {
     const { buyer, timer } = this.holds.get(seat)!;
     this.cancel(timer);
     this.holds.delete(seat);
-    this.send(Cart, 'carts', buyer).remove(this.key, seat);
+    this.send(Cart, buyer).remove(this.key, seat);
   }
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Queue } from '@decoraft/collections/client';
 import { type Cluster, connect } from 'decoraft/client';
-import { ResultsClient } from './generated/results.client.js';
+import { createAppClient } from './generated/client.js';
 import { freePeers, Program, until } from './program.js';
 import { type Task, TASKS } from './task.js';
 
@@ -44,7 +44,7 @@ try {
 
 async function runDemo(cluster: Cluster): Promise<void> {
   const tasks = new Queue<Task>(cluster, 'queues', TASKS, { timeoutMs: 30_000 });
-  const results = new ResultsClient(cluster, 'results').with({
+  const results = createAppClient(cluster).results.with({
     consistency: 'linearizable',
     timeoutMs: 30_000,
   });

@@ -11,6 +11,8 @@ export interface Result {
  * Results of the workers. Rejects the result of a paused worker whose task was delivered to another one meanwhile.
  */
 export class Results extends StateMachine {
+  static readonly singleton = 'results';
+
   /** With authentication, a caller needs the secret or a token with this role. */
   static override readonly roles = ['decoraft:backend'];
 

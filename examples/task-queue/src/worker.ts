@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue } from '@decoraft/collections/client';
 import { connect, DecoraftError } from 'decoraft/client';
-import { ResultsClient } from './generated/results.client.js';
+import { createAppClient } from './generated/client.js';
 import { type Task, TASKS } from './task.js';
 
 const [name = 'worker', addresses = '["127.0.0.1:2100"]'] = process.argv.slice(2);
@@ -15,7 +15,7 @@ const cluster = await connect(JSON.parse(addresses) as string[], {
   onSessionExpired: 'renew',
 });
 const tasks = new Queue<Task>(cluster, 'queues', TASKS);
-const results = new ResultsClient(cluster, 'results').with({ timeoutMs: 30_000 });
+const results = createAppClient(cluster).results.with({ timeoutMs: 30_000 });
 
 const end = new AbortController();
 process.once('SIGTERM', () => end.abort());

@@ -23,10 +23,13 @@ describe('decoraft init', () => {
     expect({ code, errors }).toEqual({ code: 0, errors: '' });
     expect(workspace.list('My Cluster')).toEqual(EXPECTED_FILES);
     expect(workspace.list('My Cluster/src/generated')).toEqual([
+      'application.release.ts',
+      'client.ts',
       'key-value.client.ts',
       'key-value.operations.ts',
       'key-value.table.ts',
       'operations.ts',
+      'server.ts',
     ]);
     expect(workspace.read('My Cluster/README.md')).toMatch(/^# my-cluster\n/);
     expect(workspace.read('My Cluster/.env')).toMatch(/^DECORAFT_SECRET=[0-9a-f]{64}$/m);

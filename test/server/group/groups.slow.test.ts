@@ -29,7 +29,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-const orders = () => ({ machines: { stock: new Counter(), customers: new KeyValue() } });
+const orders = () => ({ machines: { stock: new Counter(), users: new KeyValue() } });
 
 async function start(id: string, options: Partial<NodeOptions> = {}): Promise<DecoraftNode> {
   return later(
@@ -70,9 +70,9 @@ describe('several Raft groups on one port', () => {
     await new CounterClient(main, 'visits').add(1);
     await new KeyValueClient(main, 'users').set('k', 'of main');
     await new CounterClient(other, 'stock').add(7);
-    await new KeyValueClient(other, 'customers').set('k', 'of orders');
+    await new KeyValueClient(other, 'users').set('k', 'of orders');
     expect(await new CounterClient(other, 'stock').current()).toBe(7);
-    expect(await new KeyValueClient(other, 'customers').get('k')).toBe('of orders');
+    expect(await new KeyValueClient(other, 'users').get('k')).toBe('of orders');
     expect(await new KeyValueClient(main, 'users').get('k')).toBe('of main');
     await expect(new CounterClient(main, 'stock').current()).rejects.toMatchObject({ code: 'NotFound' });
     await expect(new CounterClient(other, 'visits').current()).rejects.toMatchObject({ code: 'NotFound' });

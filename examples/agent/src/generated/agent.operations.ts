@@ -12,7 +12,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '7bc348cc5def',
+    id: '3748f614be84',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -23,7 +23,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
       'command decide': '03ea70baa320',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '566f1fa131a7',
+      'command start': '0c9b6932e92b',
       'command terminate': '33ea8a78f520',
       'field draft': 'd25968d3a0f7',
       'field notes': '17b5f9153100',
@@ -34,7 +34,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../agent.machine.ts': '3d966263',
+    '../agent.machine.ts': '3b9fcf68',
   },
 });
 export type Agent = Source;

@@ -24,7 +24,7 @@ export const Reader: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../agent.machine.ts': '3d966263',
+    '../agent.machine.ts': '3b9fcf68',
   },
 });
 export type Reader = Source;

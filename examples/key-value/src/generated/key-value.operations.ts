@@ -20,7 +20,7 @@ export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../key-value.machine.ts': '7f5ca662',
+    '../key-value.machine.ts': 'e825e6fd',
   },
 });
 export type KeyValue = Source;

@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: '2dab4cc4a890',
+  id: '003f2747cb7c',
   number: 1,
   externals: {
     'decoraft': external0,

@@ -15,18 +15,18 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Cart', {
-    id: '1e57a972b699',
+    id: 'bcc658924943',
     fingerprint: {
       access: 'ab84194aa127',
       'command add': 'e6c0b3d73d8c',
       'command remove': '56c142313a6b',
       'field items': '17b5f9153100',
       hooks: '46e81a0da131',
-      bundle: '7da295243105',
+      bundle: '77b5a1fec249',
     },
   }),
   sources: {
-    '../cart.machine.ts': 'e5a737f3',
+    '../cart.machine.ts': '66522e94',
   },
 });
 export type Cart = Source;

@@ -7,7 +7,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   ...application.getFacts('Checkout', {
-    id: '7241a8013e0f',
+    id: '381a1ef11dc7',
     fingerprint: {
       access: '9090ece07f0e',
       'command $advance': '33ea8a78f520',
@@ -16,17 +16,17 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'f96bc3f4409a',
+      'command start': '05f6c4802d13',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
-      bundle: '630d82e1b211',
+      bundle: 'f70eb418648a',
     },
   }),
   sources: {
-    '../checkout.machine.ts': 'c813cba0',
+    '../checkout.machine.ts': '54fcc5b6',
   },
 });
 export type Checkout = Source;

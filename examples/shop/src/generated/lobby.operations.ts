@@ -13,7 +13,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Lobby', {
-    id: '472549eda1ce',
+    id: '5b9d9ad7c593',
     fingerprint: {
       access: 'a0299de8af90',
       'command join': 'c91c8ebc7f8d',
@@ -21,12 +21,12 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       'field messages': '02d9d3d3dac6',
       'field visitors': '8dd1c3c9f35b',
       hooks: 'fe278a1f2530',
-      bundle: '356e8e0fcf63',
+      bundle: '3c6f107a4610',
     },
   }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../lobby.machine.ts': 'd28ea7cc',
+    '../lobby.machine.ts': '7894bb44',
   },
 });
 export type Lobby = Source;

@@ -16,7 +16,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Order', {
-    id: '917fd6443b49',
+    id: 'a0710115b99f',
     fingerprint: {
       'command mark': 'fd68e6aaad62',
       'command open': '399e24c8e1d9',
@@ -24,11 +24,11 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byBuyer': '4e9ea08f8561',
       'index byStatus': 'f302aeb13212',
-      bundle: '6104eb8c4e89',
+      bundle: '2ed1b5e6fc07',
     },
   }),
   sources: {
-    '../order.machine.ts': '78ad2f9c',
+    '../order.machine.ts': 'ae484005',
   },
 });
 export type Order = Source;

@@ -16,24 +16,24 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Show', {
-    id: '033f1beb3b9b',
+    id: '30a0aa119b8c',
     fingerprint: {
       access: 'a0299de8af90',
-      'command expire': 'c8a9aa08b74e',
-      'command hold': 'b7c9f047808f',
+      'command expire': 'aeaef0618618',
+      'command hold': '1874f14aec16',
       'command lock': 'e10c10d0c7c2',
-      'command release': '136f2463115d',
-      'command sell': '884c013e26c3',
-      'command unlock': '469e493e4ec2',
+      'command release': '73ad462f3062',
+      'command sell': '2a8dd23c042a',
+      'command unlock': '70e9de6ab955',
       'field holds': '8dd1c3c9f35b',
       'field sold': '1820c4e8f66d',
       hooks: 'ae5b485aebb2',
-      bundle: '43552cb9b85c',
+      bundle: 'de45b83ed5a4',
     },
   }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../show.machine.ts': 'e3b22e7a',
+    '../show.machine.ts': 'e56e15ba',
   },
 });
 export type Show = Source;

@@ -1,10 +1,6 @@
 import { connect } from 'decoraft/client';
 import { PEERS } from '../addresses.js';
-import { CartClient } from '../generated/cart.client.js';
-import { CheckoutClient } from '../generated/checkout.client.js';
-import { LobbyClient } from '../generated/lobby.client.js';
-import { OrderClient } from '../generated/order.client.js';
-import { ShowClient } from '../generated/show.client.js';
+import { createAppClient } from '../generated/client.js';
 
 export type Shop = Awaited<ReturnType<typeof openShop>>;
 
@@ -15,15 +11,8 @@ export async function openShop(user: string) {
     connectTimeoutMs: 60_000,
     onSessionExpired: 'renew',
   });
+  const app = createAppClient(cluster);
   // Commands wait for a minute while the page is offline.
-  const options = { timeoutMs: 60_000 };
-  return {
-    user,
-    cluster,
-    shows: ShowClient.entities(cluster, 'shows', options),
-    cart: CartClient.entities(cluster, 'carts').get(user),
-    orders: OrderClient.entities(cluster, 'orders'),
-    checkouts: CheckoutClient.entities(cluster, 'checkouts', options),
-    lobbies: LobbyClient.entities(cluster, 'lobbies', options),
-  };
+  const { checkouts, lobbies, shows } = app.with({ timeoutMs: 60_000 });
+  return { user, cluster, shows, cart: app.carts.get(user), orders: app.orders, checkouts, lobbies };
 }

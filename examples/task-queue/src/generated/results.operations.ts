@@ -26,7 +26,7 @@ export const Results: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../results.machine.ts': '3e0bd00a',
+    '../results.machine.ts': '41d034af',
   },
 });
 export type Results = Source;

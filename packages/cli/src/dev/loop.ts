@@ -156,6 +156,7 @@ const getFullName = ({ name, source }: Build): string => `${source} ${name}`;
 function describeSetup({ application, builds }: GenerateResult): string {
   const classes = builds.map((build) => ({
     name: getFullName(build),
+    registration: build.registration,
     isWorkflow: isWorkflow(build),
     needsStorageEngine: build.model.state.fields.some(({ isTable }) => isTable),
     sharedModules: [...build.model.code.packages].filter((name) => name.startsWith('decoraft/')).toSorted(),

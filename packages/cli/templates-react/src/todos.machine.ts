@@ -8,6 +8,9 @@ export interface Todo {
 
 /** The list of one user. Every node holds an identical copy of its fields. */
 export class Todos extends StateMachine {
+  /** The name under which nodes store the lists, and clients find them. */
+  static readonly entities = 'todos';
+
   /** Each list has the ID of a user as its key, and only that user may read and change it. */
   static override readonly access = 'owner';
 

@@ -1,9 +1,10 @@
 import { connect } from 'decoraft/client';
-import { KeyValueClient } from './generated/key-value.client.js';
+import { createAppClient } from './generated/client.js';
 import { peers } from './peers.js';
 
 const cluster = await connect(Object.values(peers), { secret: process.env['DECORAFT_SECRET'] });
-const greeting = KeyValueClient.entities(cluster, 'store').get('greeting');
+const app = createAppClient(cluster);
+const greeting = app.store.get('greeting');
 
 const changes = greeting.onSet();
 await changes.ready;

@@ -466,7 +466,7 @@ export abstract class StateMachine {
    * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
    * dead letter, which `decoraft messages` retries or discards.
    *
-   * @param type The class of the receiver. Only gives its name, and the names and types of its commands.
+   * @param type The class of the receiver. It only provides its name, and the names and types of its commands.
    * @param address The key of the receiver, if it is an entity. For a class that states no name, such as a
    *   collection, its registered name comes first.
    * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an

@@ -72,7 +72,7 @@ export interface Ref extends CreateRef {
  * A class with `static readonly partitioned = true` only reaches its own partition: the keys that equal its own up
  * to the first slash. A split keeps those together. If any other class uses `ref`, its group cannot be split.
  *
- * @param type The class of the receiver. Only gives its name, and the names and types of its methods.
+ * @param type The class of the receiver. It only provides its name, and the names and types of its methods.
  * @param address The key. For a class that states no name, its registered name comes first: `ref(Task, 'tasks', key)`.
  *   If the name is a constant that the group lacks, a node warns at its start.
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
