@@ -138,7 +138,7 @@ function chooseLifetime({ ancestors, contents, libraries, origins, value }: Load
   if (origins.some(({ statement }) => statement.isKept)) return 'kept';
   const isOfLibrary = origins.some(({ statement }) => statement.kind === 'library');
   if (!isOfLibrary && (libraries.length === 0 || !contents.hasCode)) return 'call';
-  // The user has vouched for the objects of the library, and not for own data that contains some.
+  // The comment covers the objects of the library, and not own data that contains some.
   if (libraries.every(({ isKept }) => isKept) && !isContainer(value)) return 'kept';
   return ancestors.some(({ hasDrawnSecret }) => hasDrawnSecret) ? 'call' : 'input';
 }

@@ -6,7 +6,7 @@ export class Planner {
   readonly #lifetimes: readonly Lifetime[];
   readonly #plans = new WeakMap<Variable, readonly Statement[]>();
 
-  /** @param lifetimes Those of the variables that such a scope computes itself. */
+  /** @param lifetimes Such a scope computes the variables with these lifetimes itself. */
   constructor(...lifetimes: readonly Lifetime[]) {
     this.#lifetimes = lifetimes;
   }

@@ -42,7 +42,7 @@ export type Lifetime =
   | 'call'
   /** The same, but input schemas share one value, because no replica repeats them. */
   | 'input'
-  /** All calls share one value, until one of them is stopped. The user has vouched for it. */
+  /** All calls share one value, until one of them is stopped. See `Statement.isKept`. */
   | 'kept'
   /** All calls share one value, which nothing can change. */
   | 'constant';

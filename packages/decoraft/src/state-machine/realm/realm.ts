@@ -58,7 +58,7 @@ export function findScopeSlot(realm: Realm): ScopeSlot | undefined {
   return realm === current ? (currentSlot ??= {}) : undefined;
 }
 
-/** Gives the running call fresh modules, before its code runs once more. */
+/** Drops the top-level values of the running call, before its code runs once more. */
 export function resetScope(): void {
   currentSlot = undefined;
 }

@@ -21,8 +21,7 @@ import {
   TAG,
   writeText,
 } from './format.js';
-import { isLockedByUser } from './object-graph.js';
-import type { Collection } from './object-graph.js';
+import { type Collection, isLockedByUser } from './object-graph.js';
 
 /** The place of a typed array or buffer in a state. */
 interface BufferPlace {
