@@ -3,7 +3,7 @@ import { ts } from 'ts-morph';
 import type { Output, SourceLine } from '../bundler.js';
 import { planTracking } from './generators.js';
 import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
-import { findLeafFunctions, readFunctionUses } from './tight-loops.js';
+import { findLeafFunctions } from './tight-loops.js';
 
 export interface MappedCode {
   readonly code: string;
@@ -28,8 +28,7 @@ const NO_SOURCE = '-';
 export function toScript(output: Output): MappedCode {
   const file = ts.createSourceFile('module.js', output.text.trimEnd() + '\n', ts.ScriptTarget.Latest, true);
   const guarded = file.statements.filter((node) => !isBundlerHelper(node, output));
-  const uses = readFunctionUses(guarded);
-  const unguarded = new Set([...findLeafFunctions(uses, [uses]), ...guarded.flatMap(listWrappers)]);
+  const unguarded = new Set([...findLeafFunctions(guarded), ...guarded.flatMap(listWrappers)]);
   const guards = planGuards(guarded, unguarded, (node) => isOwnCode(node, output));
   const tracking = planTracking(file.statements);
   const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(

@@ -142,28 +142,11 @@ function listOperands(node: ts.Expression): readonly ts.Expression[] {
   return isArithmetic(node) ? [node.left, node.right].flatMap(listOperands) : [node];
 }
 
-/** The facts about some statements that {@link findLeafFunctions} needs. */
-export interface FunctionUses {
-  /** The functions that call no other function, with their names. */
-  readonly leaves: ReadonlyMap<ts.Node, string>;
-  /** The names that have other uses than calls. */
-  readonly passedOn: ReadonlySet<string>;
-}
-
 /**
  * Returns the functions such as `const square = (x) => x * x`, which need no guard. They call no other function,
  * and are only called by name. So each round of a loop or of a recursion passes the guard of their caller.
  */
-export function findLeafFunctions(
-  { leaves }: FunctionUses,
-  ofScript: readonly FunctionUses[],
-): readonly ts.Node[] {
-  return [...leaves]
-    .filter(([, name]) => !ofScript.some(({ passedOn }) => passedOn.has(name)))
-    .map(([leaf]) => leaf);
-}
-
-export function readFunctionUses(statements: readonly ts.Statement[]): FunctionUses {
+export function findLeafFunctions(statements: readonly ts.Statement[]): readonly ts.Node[] {
   const leaves = new Map<ts.Node, string>();
   const passedOn = new Set<string>();
   const visit = (node: ts.Node): void => {
@@ -180,7 +163,7 @@ export function readFunctionUses(statements: readonly ts.Statement[]): FunctionU
     }
   };
   statements.forEach(visit);
-  return { leaves, passedOn };
+  return [...leaves].filter(([, name]) => !passedOn.has(name)).map(([leaf]) => leaf);
 }
 
 function isLeaf(node: ts.Node): boolean {

@@ -15,7 +15,7 @@
  *
  * Logs depend on all behaviour in this folder: a change needs a new value of `ReleasedProgram.version`.
  */
-import { withoutLimits } from '../../base/index.js';
+import { withoutTimeLimit } from '../../base/index.js';
 import { createGlobals, type GlobalProperty } from '../realm/globals.js';
 import { findScopeSlot, onFault, type Realm, runInRealm } from '../realm/realm.js';
 import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
@@ -82,8 +82,8 @@ export class Program implements Realm {
     const scope = this.#getLasting();
     onFault(this.#dropLasting);
     if (scope.has(variable)) return scope.read(variable);
-    // Only some replicas need this work, so it must not use the random numbers or the limits of the call.
-    return withoutLimits(() =>
+    // Only some replicas need this work, so it must not use the random numbers or the time of the call.
+    return withoutTimeLimit(() =>
       runInRealm(this, createLoadingSources(), () => scope.read(variable), { scope }),
     );
   };

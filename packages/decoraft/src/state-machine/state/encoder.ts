@@ -263,7 +263,7 @@ export class StateEncoder {
 
   #plain(value: Container, image: object): void {
     const prototype: unknown = Object.getPrototypeOf(image);
-    const integrity = getIntegrityLevel(image);
+    const integrity = getStoredIntegrity(image);
     if (prototype === Object.prototype) this.#container(TAG.object, value, integrity);
     else if (prototype === Array.prototype && isDense(image)) this.#container(TAG.array, value, integrity);
     else if (prototype === null && !Array.isArray(image))
@@ -280,7 +280,7 @@ export class StateEncoder {
   #irregularContainer(value: Container, image: object): void {
     this.#irregular ??= new Set();
     this.#irregular.add(value);
-    this.#container(TAG.irregular, value, getIntegrityLevel(image) + (Array.isArray(image) ? IS_ARRAY : 0));
+    this.#container(TAG.irregular, value, getStoredIntegrity(image) + (Array.isArray(image) ? IS_ARRAY : 0));
   }
 
   #begin(container: Container): OpenContainer {
@@ -442,8 +442,12 @@ function* iterateFrom(items: readonly unknown[], from: number): Generator {
   for (let at = from; at < items.length; at++) yield items[at];
 }
 
+function getStoredIntegrity(value: object): number {
+  return isLockedByUser(value) ? getIntegrityLevel(value) : INTEGRITY.extensible;
+}
+
 function getIntegrityLevel(value: object): number {
-  if (!isLockedByUser(value)) return INTEGRITY.extensible;
+  if (Object.isExtensible(value)) return INTEGRITY.extensible;
   if (Object.isFrozen(value)) return INTEGRITY.frozen;
   return Object.isSealed(value) ? INTEGRITY.sealed : INTEGRITY.closed;
 }
