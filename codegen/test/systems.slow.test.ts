@@ -1,13 +1,13 @@
 /** Generated files must not depend on the computer. `npm run stacks -- windows` compares them with those of Windows. */
 import { symlinkSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { findLockPath, generate, type GenerateOptions } from '../src/index.js';
+import { findLockPath, freeze, generate, type GenerateOptions } from '../src/index.js';
 import { Workspace } from './workspace.js';
 
 const FILES = {
   'package.json': '{ "name": "scores", "type": "module" }\n',
   'tsconfig.json': '{ "compilerOptions": { "module": "nodenext", "lib": ["es2022"], "types": [] } }\n',
-  'node_modules/twice/package.json': '{ "name": "twice", "version": "1.0.0", "type": "module" }\n',
+  'node_modules/twice/package.json': '{ "name": "twice", "version": "1.0.0", "main": "index.js" }\n',
   'node_modules/twice/index.js': 'export const twice = (text) => text + text;\n',
   'node_modules/twice/index.d.ts': 'export function twice(text: string): string;\n',
   'src/lines.ts': '/*! A notice\n of two lines. */\nexport const LINES = String.raw`one\ntwo` + "a\\\nb";\n',
@@ -39,9 +39,9 @@ b\`,
 };
 
 function generateTexts(options: GenerateOptions): readonly string[] {
-  const { files, problems } = generate({ ...options, lockPath: findLockPath(options.cwd) });
+  const { application, files, problems } = generate({ ...options, lockPath: findLockPath(options.cwd) });
   expect(problems).toEqual([]);
-  return files.map(({ text }) => text);
+  return [...files.map(({ text }) => text), ...freeze(application!).parts.keys()];
 }
 
 test('the files are the same for any line ends, and any spelling of the paths', () => {

@@ -70,7 +70,8 @@ function readModule(specifier: string, importer: string): ReadModule {
         ...paths.map((path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs),
       ].join();
     const stamp = readStamp();
-    const texts = paths.map((path) => readFileSync(path, 'utf8'));
+    // A package from git or from a local folder may have the line ends of this computer.
+    const texts = paths.map((path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n'));
     const libraries = paths.map((path) =>
       path.includes(INSTALLED) ? getPackageName(path.split(INSTALLED).at(-1)!) : path,
     );
