@@ -113,7 +113,7 @@ function planMachines(
     path,
     importExtension: readImportExtensions(options)(directory),
   });
-  return { ...planned, files: [...files, { path, text }] };
+  return { ...planned, files: [...folder.resolved, ...files, { path, text }] };
 }
 
 function checkBuilds(builds: readonly Build[], services: readonly LockedClass[], options: EvolutionOptions) {

@@ -4,7 +4,7 @@ import { basename, dirname, isAbsolute, join, normalize, resolve } from 'pathe';
 import { Project, ts } from 'ts-morph';
 import { RELEASE } from './bundler.js';
 import { APPLICATION_FILE, type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
-import { GENERATED_MARK } from './emit/source-text.js';
+import { hasHeader } from './emit/source-text.js';
 import type { Problem } from './problem.js';
 import type { Application, Build } from './releases/plan.js';
 import { DEFAULT_OPTIONS } from './user-project.js';
@@ -370,7 +370,7 @@ export function getOutputDirectory(directory: string, { cwd, outDirectory }: Gen
 /** A file may be deleted during the search; it is skipped. */
 export function isGenerated(path: string): boolean {
   try {
-    return readFileSync(path, 'utf8').startsWith(GENERATED_MARK);
+    return hasHeader(readFileSync(path, 'utf8'));
   } catch {
     return true;
   }

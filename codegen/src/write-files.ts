@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { basename, dirname, resolve } from 'pathe';
 import { emitClient } from './emit/client.js';
 import type { ClientOptions } from './emit/documentation.js';
+import { isEquivalent } from './emit/equivalence.js';
 import {
   clientFileName,
   type ImportExtension,
@@ -142,7 +143,7 @@ export interface ExistingFile {
   readonly sourcePath: string;
 }
 
-/** Returns the files at `paths` whose first line marks them as generated. */
+/** Returns the files at `paths` whose header marks them as generated. */
 export function readGeneratedFiles(paths: readonly string[]): readonly ExistingFile[] {
   return paths.flatMap((path) => {
     const source = readHeader(readText(path));
@@ -213,8 +214,14 @@ export type StaleFile =
   /** Generated earlier from a class that no longer exists. */
   | { readonly kind: 'orphaned'; readonly path: string };
 
-/** Compares the result of a run with the files on disk. Sorted by path. */
-export function staleFiles({
+/** Compares the result of a run with the files on disk, and accepts the changes of formatters. Sorted by path. */
+export function staleFiles(result: Pick<GenerateResult, 'files' | 'orphans'>): readonly StaleFile[] {
+  return listDifferences(result).filter(
+    (file) => file.kind !== 'different' || !isEquivalent(file.path, file.actual, file.expected),
+  );
+}
+
+function listDifferences({
   files,
   orphans,
 }: Pick<GenerateResult, 'files' | 'orphans'>): readonly StaleFile[] {
@@ -241,7 +248,7 @@ export interface Written {
 
 /** Writes missing and changed files, and deletes orphans. */
 export function writeFiles(result: Pick<GenerateResult, 'files' | 'orphans'>): Written {
-  const stale = staleFiles(result);
+  const stale = listDifferences(result);
   const written: string[] = [];
   const removed: string[] = [];
   for (const file of stale) {

@@ -10,6 +10,7 @@ import {
   type Signature,
 } from 'decoraft/internal/protocol';
 import * as v from 'valibot';
+import { hasConflictMarkers, splitConflicts } from '../conflicts.js';
 import { REGISTRATION_KINDS } from '../model.js';
 import type { Lock, LockedClass, LockedField, LockedOperation } from './lock.js';
 
@@ -146,19 +147,14 @@ export function readLock(text: string): Lock {
   return check(v.object({ application: v.optional(APPLICATION), classes: v.array(CLASS) }), json);
 }
 
-export const hasConflictMarkers = (text: string): boolean => /^(?:<{7}|>{7}) /m.test(text);
-
-/** The groups are our lines and theirs. With the style `diff3`, git puts the common ancestor between them. */
-const CONFLICT = /^<{7} .*([^]*?)(?:^\|{7}[^]*?)?^={7}$([^]*?)^>{7} .*/gm;
-
 /**
  * Returns the classes of both sides of a lock with conflicts. Git merges lines, so a side may be invalid. That side is
  * skipped: the sources and the releases have all that deployed data depends on.
  */
 export function readConflictedLock(text: string): Lock {
-  const sides = ['$1', '$2'].flatMap((side) => {
+  const sides = splitConflicts(text).flatMap((side) => {
     try {
-      return readLock(text.replaceAll(CONFLICT, side));
+      return readLock(side);
     } catch {
       return [];
     }

@@ -1,12 +1,13 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'pathe';
+import { hasConflictMarkers } from '../conflicts.js';
 import { createOperation, createServiceMethod } from '../emit/operations.js';
 import { Schemas } from '../schemas.js';
 import { getFirstName, isInternal, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
 import type { GenerateOptions } from '../project.js';
-import { hasConflictMarkers, readConflictedLock, readLock } from './lock-text.js';
+import { readConflictedLock, readLock } from './lock-text.js';
 import {
   type CurrentClass,
   isLockedMachine,

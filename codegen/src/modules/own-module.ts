@@ -1,7 +1,6 @@
 /** Compiles one file of the user. The result only depends on the text of that file, and on the options. */
 import { ts } from 'ts-morph';
 import { compileFile, isDecoraft } from '../bundler.js';
-import { GENERATED_MARK } from '../emit/source-text.js';
 import { type ModuleShape, NAMESPACE, readShape } from './module-shape.js';
 import { Rewriter, toValueName, toVariableName, wrapNamespaces } from './rewriter.js';
 import { type MappedCode, toScript } from './script.js';
@@ -24,13 +23,16 @@ export interface OwnModuleOptions {
   >;
 }
 
+const REGISTRATION = /^export const ([^\s:]+)[^=]*=\s*define(?:Operations|Service)\(\s*([^\s,]+)/m;
+
 /** Returns the code that a release has for the text of a file. */
 export function toModuleText(text: string, path: string): string {
   if (path.endsWith('.json')) return `export default ${text}`;
-  if (!text.startsWith(GENERATED_MARK) || !/\.operations\.\w+$/.test(path)) return text;
+  // The compiler of a package may have removed the header of a generated file.
+  const [, name, source] = (/\.operations\.\w+$/.test(path) && REGISTRATION.exec(text)) || [];
+  if (source === undefined) return text;
   // The rest of that file refers to the releases themselves.
-  const [, name, source] = /^export const ([^\s:]+)[^=]*=\s*define\w+\(\s*([^\s,]+)/m.exec(text)!;
-  const imported = readShape(parse(text, path)).imports.get(source!)!;
+  const imported = readShape(parse(text, path)).imports.get(source)!;
   return `export { ${imported.name} as ${name} } from ${JSON.stringify(imported.specifier)};`;
 }
 

@@ -7,7 +7,7 @@
  * most of an application, and yet an edit inside one command reads one file again.
  */
 import { ts } from 'ts-morph';
-import { GENERATED_MARK } from '../emit/source-text.js';
+import { hasHeader } from '../emit/source-text.js';
 import type { ClassModel } from '../model.js';
 import type { UserProject } from '../user-project.js';
 import { isEmitted } from './fingerprint/loading.js';
@@ -108,7 +108,7 @@ function needsText(model: ClassModel, path: string): boolean {
 function readOutline(file: ts.SourceFile): string {
   // In JavaScript, an assignment inside a method declares a property.
   if (!/\.[cm]?tsx?$/.test(file.fileName)) return file.text;
-  const isRegistration = /\.operations\.\w+$/.test(file.fileName) && file.text.startsWith(GENERATED_MARK);
+  const isRegistration = /\.operations\.\w+$/.test(file.fileName) && hasHeader(file.text);
   const kept: string[] = [];
   let start = 0;
   const visit = (node: ts.Node): void => {

@@ -10,7 +10,7 @@ import { kebabCase } from '../emit/imports.js';
 import { readLock } from '../lock/lock-text.js';
 import type { LockedMachine } from '../lock/lock.js';
 import { readRetired, type ReleaseName, RETIRED_FILE_NAME } from './retired.js';
-import { createStored, readStored, type Stored, toSourceFile } from './stored-text.js';
+import { createStored, readConflicted, readStored, type Stored, toSourceFile } from './stored-text.js';
 
 /** The code of a whole application, before it is written as a release or draft. */
 export interface KeptCode {
@@ -29,6 +29,11 @@ export interface Release extends ReleaseManifest {
 /** A class as a release has it. Releases with the same description share the objects in it. */
 export interface ReleasedClass extends LockedMachine {
   readonly release: Release;
+}
+
+interface NewFile {
+  readonly path: string;
+  readonly text: string;
 }
 
 const MANIFEST_NAME = /^(\d+)-([\da-f]+)(\.pruned)?\.release\.[cm]?ts$/;
@@ -52,6 +57,8 @@ export class ReleaseFolder {
   readonly retired: readonly ReleaseName[];
   /** A message for each file that was edited or is missing. */
   readonly faults: string[] = [];
+  /** Replace manifests with conflicts: two branches have released the same code, on different lines. */
+  readonly resolved: NewFile[] = [];
   /** Of new files: `.ts`, `.mts` or `.cts`. */
   readonly extension: string;
   readonly #parts = new Map<string, { readonly path: string; readonly stored: Stored | undefined }>();
@@ -105,7 +112,7 @@ export class ReleaseFolder {
   }
 
   /** Adds a release, and returns the files that the caller must write. The last is its manifest. */
-  add({ manifest, parts }: KeptCode): readonly { readonly path: string; readonly text: string }[] {
+  add({ manifest, parts }: KeptCode): readonly NewFile[] {
     const attributes = { path: `${this.path}/.gitattributes`, text: GIT_ATTRIBUTES };
     const files = existsSync(attributes.path) ? [] : [attributes];
     for (const [hash, stored] of parts) {
@@ -128,8 +135,11 @@ export class ReleaseFolder {
 
   #read(path: string): Stored | undefined {
     const stored = readStored(path);
-    if (!stored) this.faults.push(`${path} was edited after its release`);
-    return stored;
+    if (stored) return stored;
+    const ours = readConflicted(path);
+    if (ours) this.resolved.push({ path, text: toSourceFile(ours) });
+    else this.faults.push(`${path} was edited after its release`);
+    return ours;
   }
 }
 

@@ -5,6 +5,7 @@
  */
 import { formatStored, parseStored, STORED_MARK } from 'decoraft/internal/protocol';
 import { readFileSync, statSync } from 'node:fs';
+import { splitConflicts } from '../conflicts.js';
 import { digest } from '../digest.js';
 
 /** A manifest, a module or the description of a class. */
@@ -39,6 +40,12 @@ export function readStored(path: string): Stored | undefined {
   if (checked.get(path)?.stamp !== stamp)
     checked.set(path, { stamp, stored: parse(readFileSync(path, 'utf8')) });
   return checked.get(path)!.stored;
+}
+
+/** Reads our side of a file with conflicts. */
+export function readConflicted(path: string): Stored | undefined {
+  const [ours] = splitConflicts(readFileSync(path, 'utf8'));
+  return parse(ours);
 }
 
 function parse(file: string): Stored | undefined {

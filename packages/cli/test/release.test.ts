@@ -286,6 +286,17 @@ describe('decoraft release', () => {
     expect(project.ids.slice(1)).toEqual([...both.toSorted(), merged]);
   });
 
+  test('keeps one release if two branches have released the same code', async () => {
+    const project = new Repository();
+    const [own] = await project.merge(
+      () => project.edit('10', '11'),
+      () => project.edit('10', '11').edit('import', '// Moves all lines.\nimport'),
+    );
+    await project.commit('release');
+    expect(project.ids.slice(1)).toEqual([own]);
+    expect(() => project.git('grep', '<<<<<<<')).toThrow('git');
+  });
+
   test('refuses the migrations of two branches, until one follows the other', async () => {
     const project = new Repository();
     const [, theirs] = await project.merge(

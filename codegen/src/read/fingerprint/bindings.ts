@@ -3,7 +3,7 @@ import { isBuiltin } from 'node:module';
 import { basename } from 'pathe';
 import { ts } from 'ts-morph';
 import { getPackageName, isDecoraft } from '../../bundler.js';
-import { GENERATED_MARK } from '../../emit/source-text.js';
+import { hasHeader } from '../../emit/source-text.js';
 
 export type Binding =
   /** A global, or an export of Decoraft or Node.js. Only the name counts. */
@@ -141,10 +141,7 @@ export function hasModifier(node: ts.Node, kind: ts.SyntaxKind): boolean {
 
 /** Returns the class of a generated export, whose other arguments change with each release. */
 function findRegisteredClass(node: ts.Node): ts.Identifier | undefined {
-  const call =
-    ts.isVariableDeclaration(node) &&
-    node.getSourceFile().text.startsWith(GENERATED_MARK) &&
-    node.initializer;
+  const call = ts.isVariableDeclaration(node) && hasHeader(node.getSourceFile().text) && node.initializer;
   return call && ts.isCallExpression(call) ? call.arguments.find(ts.isIdentifier) : undefined;
 }
 

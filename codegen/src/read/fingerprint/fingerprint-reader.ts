@@ -21,7 +21,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
-import { GENERATED_MARK } from '../../emit/source-text.js';
+import { hasHeader } from '../../emit/source-text.js';
 import {
   type CodeModel,
   getFirstName,
@@ -105,7 +105,7 @@ export class FingerprintReader {
       ...allUnits.flatMap((unit) => [...unit.files]),
     ]);
     const sources = [...files]
-      .filter(({ text }) => !text.startsWith(GENERATED_MARK))
+      .filter(({ text }) => !hasHeader(text))
       .map(({ fileName, text }) => [fileName, hashSource(text)]);
     const indexes = readIndexDeclarations(machine, members, bindings.checker);
     const partitions = readPartitions(members);

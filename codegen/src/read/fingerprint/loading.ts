@@ -1,6 +1,6 @@
 /** Code that runs when a module loads. It may fill a table that commands read, although none refers to it. */
 import { ts } from 'ts-morph';
-import { GENERATED_MARK } from '../../emit/source-text.js';
+import { hasHeader } from '../../emit/source-text.js';
 import { type Bindings, isErased } from './bindings.js';
 import { isStatic } from './members.js';
 import { getPropertyName, hasEffects } from './syntax.js';
@@ -16,7 +16,7 @@ export function listLoadedFiles(
   context: LoadContext,
   seen: Set<ts.SourceFile>,
 ): readonly ts.SourceFile[] {
-  if (!file || seen.has(file) || file.text.startsWith(GENERATED_MARK)) return [];
+  if (!file || seen.has(file) || hasHeader(file.text)) return [];
   seen.add(file);
   const imported = file.statements.flatMap((node) => {
     const specifier = findLoadedModule(node, context);
