@@ -112,13 +112,29 @@ export function resolveImports(
   directory: string,
   tsconfig: string | undefined,
 ): ReadonlyMap<string, string> {
+  const loader = Object.fromEntries(CODE_EXTENSIONS.map((extension) => [extension, 'empty' as const]));
+  const found = resolveWith(specifiers, directory, { loader, ...(tsconfig && { tsconfig }) });
+  // In packages, as for `lodash/sum`, the bundler only tries extensions if one of them has a loader for JavaScript.
+  const inPackages = resolveWith(
+    specifiers.filter((specifier) => !found.has(specifier)),
+    directory,
+    {
+      loader: { ...loader, '.jsx': 'jsx' },
+      resolveExtensions: ['.js', '.jsx', '.ts', '.tsx', '.json'],
+    },
+  );
+  return new Map([...found, ...inPackages]);
+}
+
+function resolveWith(
+  specifiers: readonly string[],
+  directory: string,
+  options: BuildOptions,
+): ReadonlyMap<string, string> {
   if (specifiers.length === 0) return new Map();
   // The bundler reports no error for an import with a `catch`.
   const entry = specifiers.map((specifier) => `import(${JSON.stringify(specifier)}).catch();`).join('');
-  const loader = Object.fromEntries(CODE_EXTENSIONS.map((extension) => [extension, 'empty' as const]));
-  const { imports } = build(entry, directory, { loader, ...(tsconfig && { tsconfig }) }).metafile.inputs[
-    '<stdin>'
-  ]!;
+  const { imports } = build(entry, directory, options).metafile.inputs['<stdin>']!;
   return new Map(
     imports.flatMap(({ external, original, path }) =>
       external ? [] : [[original ?? path, resolve(directory, path)]],
