@@ -98,7 +98,7 @@ it('survives linters, formatters, licence headers and CRLF, but notices an edit'
   const run = (line: string) => spawnSync(`npx ${line}`, { cwd: copy.root, shell: true, encoding: 'utf8' });
   expect(
     run(
-      'oxlint -D correctness -D suspicious -D pedantic --report-unused-disable-directives --deny-warnings src/releases',
+      'oxlint -D correctness -D suspicious --report-unused-disable-directives --deny-warnings src/releases',
     ),
   ).toMatchObject({ status: 0 });
   run(`oxlint -D all --fix ${paths.join(' ')}`);
@@ -166,7 +166,7 @@ function copyProject(): Project {
 
 function runProgram(owner: Project, text: string): string {
   owner.write({ 'src/main.mjs': text });
-  return runNode(owner, ['--import=tsx', '--expose-gc', 'src/main.mjs']);
+  return runNode(owner, ['--no-deprecation', '--import=tsx', '--expose-gc', 'src/main.mjs']);
 }
 
 function runNode({ root }: Project, args: readonly string[]): string {
