@@ -45,7 +45,7 @@ describe.each(COMPILERS)('with %s', { tags: 'long' }, (compiler) => {
     cpSync(join(FIXTURES, 'modules'), workspace.path('modules'), { recursive: true });
     const generated = run(workspace, { outDirectory: 'generated' }).files;
     for (const { path, text } of generated) workspace.write(workspace.short(path), text);
-    expect(generated.length).toBe(7);
+    expect(generated.length).toBe(8);
     const names = generated.map(({ path }) => workspace.short(path));
     expect(compile(compiler, workspace, names)).toEqual([]);
   });

@@ -51,7 +51,8 @@ export function runAllFixtures(): FixtureRun {
 }
 
 function run(among: readonly string[], root: string): GenerateResult {
-  return generate({ cwd: root, patterns: among.map((claim) => `${claim}/input.ts`) });
+  // The claims form no application, so that the files of one do not depend on the others.
+  return generate({ cwd: root, omitsBundlePart: true, patterns: among.map((claim) => `${claim}/input.ts`) });
 }
 
 function describe(problems: GenerateResult['problems'], claim: string): string {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { writeFiles } from '../src/index.js';
 import { release, run, Workspace } from './workspace.js';
 
 const createSource = (name: string, members: string): string => `

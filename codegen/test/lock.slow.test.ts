@@ -256,11 +256,11 @@ describe('generating', () => {
   });
 
   test('does not overwrite an unreadable lock', () => {
-    const workspace = new Workspace({ 'a.machine.ts': store(PUT), 'decoraft.lock.json': '<<<<<<< ours\n' });
+    const workspace = new Workspace({ 'a.machine.ts': store(PUT), 'decoraft.lock.json': '{ "format": 3 }' });
     expect(generateLockLines(workspace)).toEqual([
-      'lock-unreadable  decoraft.lock.json contains merge conflict markers',
+      'lock-unreadable  decoraft.lock.json has format 3, but this version of Decoraft reads format 2',
     ]);
-    expect(workspace.read('decoraft.lock.json')).toBe('<<<<<<< ours\n');
+    expect(workspace.read('decoraft.lock.json')).toBe('{ "format": 3 }');
   });
 });
 

@@ -13,6 +13,7 @@ describe('generated files have the module kind of their source', () => {
       'generated/a.client.mts',
       'generated/a.operations.mts',
       'generated/a.table.mts',
+      'generated/application.release.mts',
       'generated/operations.mts',
     ]);
     expect(getText(result, 'a.client.mts')).toContain("from '../item.mjs';");
@@ -27,6 +28,7 @@ describe('generated files have the module kind of their source', () => {
       'generated/a.client.cts',
       'generated/a.operations.cts',
       'generated/a.table.cts',
+      'generated/application.release.cts',
       'generated/operations.cts',
     ]);
     expect(getText(result, 'a.operations.cts')).toContain("import { A as Source } from '../a.service.cjs';");
@@ -54,6 +56,7 @@ describe('generated files have the module kind of their source', () => {
       'generated/a.client.mts',
       'generated/a.operations.mts',
       'generated/a.table.mts',
+      'generated/application.release.mts',
       'generated/operations.mts',
       'tsconfig.json',
     ]);

@@ -18,6 +18,7 @@ describe('services', () => {
       'machine Store',
     ]);
     expect(outputs(workspace, result)).toEqual([
+      'src/generated/application.release.ts',
       'src/generated/greeter.client.ts',
       'src/generated/greeter.operations.ts',
       'src/generated/greeter.table.ts',

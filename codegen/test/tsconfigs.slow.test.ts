@@ -58,6 +58,7 @@ describe('each source is read with its own tsconfig.json', { tags: 'long' }, () 
       'packages/b/src/generated/b.operations.ts',
       'packages/b/src/generated/b.table.ts',
       'packages/b/src/generated/operations.ts',
+      'packages/generated/application.release.ts',
     ]);
     expect(result.inputs.map((path) => workspace.short(path))).toEqual([
       'packages/a/model.ts',

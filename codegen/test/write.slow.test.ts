@@ -7,10 +7,10 @@ describe('a file on disk', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     const stale = () =>
       staleFiles(run(workspace)).map(({ kind, path }) => `${workspace.short(path)} ${kind}`);
-    expect(stale()).toHaveLength(7);
+    expect(stale()).toHaveLength(8);
     expect(stale()[0]).toBe('generated/a.client.ts missing');
 
-    expect(writeFiles(run(workspace)).written).toHaveLength(7);
+    expect(writeFiles(run(workspace)).written).toHaveLength(8);
     expect(stale()).toEqual([]);
     expect(writeFiles(run(workspace))).toEqual({ written: [], removed: [] });
 
@@ -25,11 +25,13 @@ describe('a file on disk', () => {
       'generated/a.client.ts orphaned',
       'generated/a.operations.ts orphaned',
       'generated/a.table.ts orphaned',
+      'generated/application.release.ts different',
       'generated/operations.ts different',
     ]);
     writeFiles(run(workspace));
     expect(workspace.files()).toEqual([
       'b.machine.ts',
+      'generated/application.release.ts',
       'generated/b.client.ts',
       'generated/b.operations.ts',
       'generated/b.table.ts',
@@ -68,6 +70,7 @@ describe('a file on disk', () => {
       'a/generated/a.operations.ts',
       'a/generated/a.table.ts',
       'a/generated/operations.ts',
+      'generated/application.release.ts',
     ]);
   });
 
@@ -87,8 +90,10 @@ describe('a file on disk', () => {
     expect(run(workspace).orphans).toEqual([]);
   });
 
-  test('is kept, also in the index, by a run for another machine', () => {
-    const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
+  test('of a service is kept, also in the index, by a run for a machine', () => {
+    const service = `import { rpc, RpcService } from 'decoraft';
+      export class B extends RpcService { @rpc get(): void {} }`;
+    const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.service.ts': service });
     writeFiles(run(workspace));
     const result = run(workspace, { patterns: ['a.machine.ts'] });
     expect(staleFiles(result)).toEqual([]);
@@ -96,6 +101,7 @@ describe('a file on disk', () => {
       'generated/a.client.ts',
       'generated/a.operations.ts',
       'generated/a.table.ts',
+      'generated/application.release.ts',
       'generated/operations.ts',
     ]);
   });

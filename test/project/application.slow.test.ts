@@ -79,6 +79,8 @@ it('gives all classes one number, and keeps a release in memory only while one o
     await collect();
     const isShared = sibling.deref() === loadRelease(Part1, 1);
     delete globalThis.held;
+    // The realm refers to the release that has run last.
+    loadRelease(Part0, 2);
     await collect();
     console.log(getDefinition(Part1).table.code.release, isShared, sibling.deref());`,
   );

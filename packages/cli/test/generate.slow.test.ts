@@ -9,15 +9,16 @@ describe('decoraft generate', () => {
       code: 0,
       output:
         'wrote decoraft.lock.json\n' +
+        'wrote src/generated/application.release.ts\n' +
         'wrote src/generated/key-value.client.ts\n' +
         'wrote src/generated/key-value.operations.ts\n' +
         'wrote src/generated/key-value.table.ts\n' +
         'wrote src/generated/operations.ts\n' +
-        '1 machine: 5 files written, 0 up to date.\n',
+        '1 machine: 6 files written, 0 up to date.\n',
       errors: '',
     });
     expect(workspace.read('src/generated/key-value.client.ts')).toContain('get(): Promise<string> {');
-    expect((await workspace.run('generate')).output).toBe('1 machine: 0 files written, 5 up to date.\n');
+    expect((await workspace.run('generate')).output).toBe('1 machine: 0 files written, 6 up to date.\n');
   });
 
   test('--openapi writes only the document, under the served names', async () => {
@@ -104,10 +105,10 @@ describe('decoraft generate', () => {
       '',
     ];
     const first = await workspace.run('generate');
-    expect(first).toMatchObject({ code: 0, output: expect.stringContaining('5 files written') });
+    expect(first).toMatchObject({ code: 0, output: expect.stringContaining('6 files written') });
     expect(first.errors.split('\n')).toEqual(expectedErrors);
     const check = await workspace.run('generate', '--check');
-    expect(check).toMatchObject({ code: 0, output: '5 files up to date.\n' });
+    expect(check).toMatchObject({ code: 0, output: '6 files up to date.\n' });
     expect(check.errors.split('\n')).toEqual(expectedErrors);
   });
 
@@ -123,11 +124,12 @@ describe('decoraft generate', () => {
     workspace.remove('b.machine.ts');
     expect((await workspace.run('generate')).output).toBe(
       'wrote decoraft.lock.json\n' +
+        'wrote generated/application.release.ts\n' +
         'wrote generated/operations.ts\n' +
         'removed generated/b.client.ts\n' +
         'removed generated/b.operations.ts\n' +
         'removed generated/b.table.ts\n' +
-        '1 machine: 2 files written, 3 up to date.\n',
+        '1 machine: 3 files written, 3 up to date.\n',
     );
   });
 
@@ -149,7 +151,7 @@ describe('decoraft generate --check', () => {
     await workspace.run('generate');
     expect(await workspace.run('generate', '--check')).toEqual({
       code: 0,
-      output: '5 files up to date.\n',
+      output: '6 files up to date.\n',
       errors: '',
     });
   });
@@ -174,22 +176,24 @@ describe('decoraft generate --check', () => {
       expect.stringContaining('"signature": "get(): string"'),
       ...Array.from({ length: 5 }, () => expect.stringMatching(/^ {4}- /)),
       expect.stringContaining('"signature": "get(): number"'),
-      ...expectChanges({ 33: '"id"', 37: '"bundle"', 39: '"queries"' }),
+      ...expectChanges({ 32: '"id"', 35: '"bundle"', 37: '"queries"' }),
       'generated/a.client.ts: differs',
       '    line 12:',
       '    -   get(): Promise<string> {',
       '    +   get(): Promise<number> {',
       'generated/a.operations.ts: differs',
-      ...expectChanges({ 9: 'id:', 13: 'bundle:', 17: '../a.machine.ts' }),
+      ...expectChanges({ 10: 'id:', 13: 'bundle:', 17: '../a.machine.ts' }),
       'generated/a.table.ts: differs',
       expect.stringMatching(/^ {4}line \d+:$/),
       '    - qry get(): string',
       '    + qry get(): number',
+      'generated/application.release.ts: differs',
+      ...expectChanges({ 9: 'id:' }),
       'generated/b.client.ts: its class no longer exists',
       'generated/b.operations.ts: its class no longer exists',
       'generated/b.table.ts: its class no longer exists',
       'generated/operations.ts: missing',
-      '8 files stale: run `decoraft generate`.',
+      '9 files stale: run `decoraft generate`.',
       '',
     ]);
     expect(workspace.list('generated')).toEqual(before);

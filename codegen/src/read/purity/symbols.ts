@@ -1,5 +1,4 @@
 import { type Project, ts } from 'ts-morph';
-import { RELEASE } from '../../bundler.js';
 import { getNodeModule } from './impure-apis.js';
 import { getFunction, isIteratorName, isStatic } from './syntax.js';
 
@@ -84,9 +83,7 @@ export class Symbols {
   /** Whether a node is in a user file with function bodies. */
   isUserCode(node: ts.Node): boolean {
     const file = node.getSourceFile();
-    return (
-      !file.isDeclarationFile && !file.fileName.includes('/node_modules/') && !RELEASE.test(file.fileName)
-    );
+    return !file.isDeclarationFile && !file.fileName.includes('/node_modules/');
   }
 
   /** Returns the name of the library type that declares a member: `Date` for `getHours`. */

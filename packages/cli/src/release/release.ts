@@ -108,11 +108,12 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
 }
 
 function release(generator: Generator, terminal: Terminal): ExitCode {
+  // Machines may import generated files, whose absence would change their fingerprints.
+  writeFiles(generator.generate());
   const result = generator.generate();
   const { application, problems } = result;
   if (!application || problems.length > 0) return write(result, terminal);
   const { folder, isReleased, number } = application;
-  // Machines may import generated files.
   writeFiles(result);
   const changes = listUnreleased(application);
   const path = isReleased ? undefined : writeRelease(folder, freeze(application));

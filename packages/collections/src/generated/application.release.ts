@@ -4,54 +4,54 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/client';
 import * as external2 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_d076d926a0dd } from '../releases/0001-d076d926a0dd.release.js';
+import { read as release2_6b81c7e31499 } from '../releases/0002-6b81c7e31499.release.js';
+import { read as part_6f105b027cad } from '../releases/parts/activity-ts.6f105b027cad.release.js';
 import { read as part_a199c6684761 } from '../releases/parts/barriers-class.a199c6684761.release.js';
+import { read as part_d6f054899c8d } from '../releases/parts/barriers-machine-ts.d6f054899c8d.release.js';
 import { read as part_7f9916e7efd8 } from '../releases/parts/channels-class.7f9916e7efd8.release.js';
+import { read as part_986b93b62f47 } from '../releases/parts/channels-machine-ts.986b93b62f47.release.js';
+import { read as part_f931a065f77e } from '../releases/parts/checks-ts.f931a065f77e.release.js';
+import { read as part_04f2eb28e52c } from '../releases/parts/copy-with-ts.04f2eb28e52c.release.js';
+import { read as part_66d5d749a1b1 } from '../releases/parts/count-bytes-ts.66d5d749a1b1.release.js';
 import { read as part_b637abf088b8 } from '../releases/parts/counter-class.b637abf088b8.release.js';
-import { read as part_21144aa0f906 } from '../releases/parts/cron-jobs-class.21144aa0f906.release.js';
+import { read as part_4008e249beb6 } from '../releases/parts/counter-machine-ts.4008e249beb6.release.js';
+import { read as part_4481eb9ef99a } from '../releases/parts/cron-dashboard-ts.4481eb9ef99a.release.js';
+import { read as part_b2820b8e1361 } from '../releases/parts/cron-jobs-class.b2820b8e1361.release.js';
+import { read as part_5c914dbde132 } from '../releases/parts/cron-jobs-machine-ts.5c914dbde132.release.js';
+import { read as part_7af7f3131346 } from '../releases/parts/dashboard-support-ts.7af7f3131346.release.js';
+import { read as part_65cf8546fe2f } from '../releases/parts/data-ts.65cf8546fe2f.release.js';
 import { read as part_f28fc6639ae4 } from '../releases/parts/elections-class.f28fc6639ae4.release.js';
+import { read as part_7d6daaa2c8c2 } from '../releases/parts/elections-machine-ts.7d6daaa2c8c2.release.js';
+import { read as part_8ab8b2721e01 } from '../releases/parts/entry-ends-ts.8ab8b2721e01.release.js';
+import { read as part_92fa45c0a041 } from '../releases/parts/fifo-ts.92fa45c0a041.release.js';
+import { read as part_9fa66b7280b5 } from '../releases/parts/listing-ts.9fa66b7280b5.release.js';
 import { read as part_d3aa0b0071d1 } from '../releases/parts/locks-class.d3aa0b0071d1.release.js';
-import { read as part_e63412ca09ef } from '../releases/parts/queues-class.e63412ca09ef.release.js';
+import { read as part_30c10d0638a7 } from '../releases/parts/locks-dashboard-ts.30c10d0638a7.release.js';
+import { read as part_e7910bf10c27 } from '../releases/parts/locks-machine-ts.e7910bf10c27.release.js';
+import { read as part_7d8cc1b24595 } from '../releases/parts/map-index-ts.7d8cc1b24595.release.js';
+import { read as part_dc88688de364 } from '../releases/parts/queue-index-ts.dc88688de364.release.js';
+import { read as part_e9a275ee6fab } from '../releases/parts/queue-items-ts.e9a275ee6fab.release.js';
+import { read as part_98396a20f9db } from '../releases/parts/queue-state-ts.98396a20f9db.release.js';
+import { read as part_6b0df9142133 } from '../releases/parts/queue-transitions-ts.6b0df9142133.release.js';
+import { read as part_07a05ae08c92 } from '../releases/parts/queues-class.07a05ae08c92.release.js';
+import { read as part_9175c6509030 } from '../releases/parts/queues-dashboard-ts.9175c6509030.release.js';
+import { read as part_810fb5021f52 } from '../releases/parts/queues-machine-ts.810fb5021f52.release.js';
 import { read as part_ea9b3bc17aaa } from '../releases/parts/rate-limits-class.ea9b3bc17aaa.release.js';
+import { read as part_b3efae3289fc } from '../releases/parts/rate-limits-machine-ts.b3efae3289fc.release.js';
+import { read as part_c21defdb3d2e } from '../releases/parts/removal-ts.c21defdb3d2e.release.js';
 import { read as part_a64a9faf9e7d } from '../releases/parts/replicated-map-class.a64a9faf9e7d.release.js';
+import { read as part_30cb5570c4fe } from '../releases/parts/replicated-map-machine-ts.30cb5570c4fe.release.js';
 import { read as part_ed2a78bbb7c5 } from '../releases/parts/replicated-set-class.ed2a78bbb7c5.release.js';
+import { read as part_97d8804cd0cf } from '../releases/parts/replicated-set-machine-ts.97d8804cd0cf.release.js';
 import { read as part_8e9e11a4c354 } from '../releases/parts/result-store-class.8e9e11a4c354.release.js';
+import { read as part_a146ebccdf3c } from '../releases/parts/result-store-machine-ts.a146ebccdf3c.release.js';
 import { read as part_ef5d25d09608 } from '../releases/parts/semaphores-class.ef5d25d09608.release.js';
-import { read as part_a879a5dbaf4c } from '../releases/parts/src-barriers-barriers-machine-ts.a879a5dbaf4c.release.js';
-import { read as part_3ea6f2f5433d } from '../releases/parts/src-channels-channels-machine-ts.3ea6f2f5433d.release.js';
-import { read as part_043b6359485b } from '../releases/parts/src-counter-counter-machine-ts.043b6359485b.release.js';
-import { read as part_29bae2ec6027 } from '../releases/parts/src-cron-cron-dashboard-ts.29bae2ec6027.release.js';
-import { read as part_a3de05044e0e } from '../releases/parts/src-cron-cron-jobs-machine-ts.a3de05044e0e.release.js';
-import { read as part_078a17f1c5e6 } from '../releases/parts/src-elections-elections-machine-ts.078a17f1c5e6.release.js';
-import { read as part_972c410e1184 } from '../releases/parts/src-locks-locks-dashboard-ts.972c410e1184.release.js';
-import { read as part_694e5688c044 } from '../releases/parts/src-locks-locks-machine-ts.694e5688c044.release.js';
-import { read as part_31f748099d47 } from '../releases/parts/src-map-map-index-ts.31f748099d47.release.js';
-import { read as part_d5557af2c7d2 } from '../releases/parts/src-map-replicated-map-machine-ts.d5557af2c7d2.release.js';
-import { read as part_213433ee8ab3 } from '../releases/parts/src-queue-activity-ts.213433ee8ab3.release.js';
-import { read as part_335dda8883f4 } from '../releases/parts/src-queue-fifo-ts.335dda8883f4.release.js';
-import { read as part_1aa381bfb716 } from '../releases/parts/src-queue-queue-index-ts.1aa381bfb716.release.js';
-import { read as part_f34ac3dc2437 } from '../releases/parts/src-queue-queue-items-ts.f34ac3dc2437.release.js';
-import { read as part_ce0bf728f1b7 } from '../releases/parts/src-queue-queue-state-ts.ce0bf728f1b7.release.js';
-import { read as part_d49dd52dcf3a } from '../releases/parts/src-queue-queue-transitions-ts.d49dd52dcf3a.release.js';
-import { read as part_2db3633f6702 } from '../releases/parts/src-queue-queues-dashboard-ts.2db3633f6702.release.js';
-import { read as part_2aa63fb87fc9 } from '../releases/parts/src-queue-queues-machine-ts.2aa63fb87fc9.release.js';
-import { read as part_462b41a6d1e7 } from '../releases/parts/src-rate-limits-rate-limits-machine-ts.462b41a6d1e7.release.js';
-import { read as part_10debdc405b6 } from '../releases/parts/src-results-result-store-machine-ts.10debdc405b6.release.js';
-import { read as part_4acc94c5957d } from '../releases/parts/src-results-store-scopes-ts.4acc94c5957d.release.js';
-import { read as part_14fc325fd15f } from '../releases/parts/src-semaphores-semaphores-machine-ts.14fc325fd15f.release.js';
-import { read as part_42eaae842e52 } from '../releases/parts/src-set-replicated-set-machine-ts.42eaae842e52.release.js';
-import { read as part_005f71ecdb37 } from '../releases/parts/src-support-checks-ts.005f71ecdb37.release.js';
-import { read as part_5523d52d390b } from '../releases/parts/src-support-copy-with-ts.5523d52d390b.release.js';
-import { read as part_136c1f7b6c0e } from '../releases/parts/src-support-count-bytes-ts.136c1f7b6c0e.release.js';
-import { read as part_368a97985781 } from '../releases/parts/src-support-dashboard-support-ts.368a97985781.release.js';
-import { read as part_81418816bd45 } from '../releases/parts/src-support-data-ts.81418816bd45.release.js';
-import { read as part_e362cc1539a0 } from '../releases/parts/src-support-entry-ends-ts.e362cc1539a0.release.js';
-import { read as part_5a0d0c111abb } from '../releases/parts/src-support-listing-ts.5a0d0c111abb.release.js';
-import { read as part_34928c2a3d57 } from '../releases/parts/src-support-removal-ts.34928c2a3d57.release.js';
-import { read as part_e26ea938b5fc } from '../releases/parts/src-support-sorted-keys-ts.e26ea938b5fc.release.js';
-import { read as part_1f9c7c27ee47 } from '../releases/parts/src-support-wait-line-ts.1f9c7c27ee47.release.js';
-import { read as part_4cb1b197728c } from '../releases/parts/src-value-value-machine-ts.4cb1b197728c.release.js';
+import { read as part_c7bc81b71f81 } from '../releases/parts/semaphores-machine-ts.c7bc81b71f81.release.js';
+import { read as part_de92a154c573 } from '../releases/parts/sorted-keys-ts.de92a154c573.release.js';
+import { read as part_27196d17e59d } from '../releases/parts/store-scopes-ts.27196d17e59d.release.js';
 import { read as part_a59975e72dcb } from '../releases/parts/value-class.a59975e72dcb.release.js';
+import { read as part_b940e500c99e } from '../releases/parts/value-machine-ts.b940e500c99e.release.js';
+import { read as part_9670eda00d40 } from '../releases/parts/wait-line-ts.9670eda00d40.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
@@ -63,55 +63,55 @@ export const application: Application = new Application({
     'decoraft/generated/server': external2,
   },
   manifests: [
-    release1_d076d926a0dd,
+    release2_6b81c7e31499,
   ],
   parts: {
     'a199c6684761': part_a199c6684761,
     '7f9916e7efd8': part_7f9916e7efd8,
     'b637abf088b8': part_b637abf088b8,
-    '21144aa0f906': part_21144aa0f906,
+    'b2820b8e1361': part_b2820b8e1361,
     'f28fc6639ae4': part_f28fc6639ae4,
     'd3aa0b0071d1': part_d3aa0b0071d1,
-    'e63412ca09ef': part_e63412ca09ef,
+    '07a05ae08c92': part_07a05ae08c92,
     'ea9b3bc17aaa': part_ea9b3bc17aaa,
     'a64a9faf9e7d': part_a64a9faf9e7d,
     'ed2a78bbb7c5': part_ed2a78bbb7c5,
     '8e9e11a4c354': part_8e9e11a4c354,
     'ef5d25d09608': part_ef5d25d09608,
     'a59975e72dcb': part_a59975e72dcb,
-    '136c1f7b6c0e': part_136c1f7b6c0e,
-    '005f71ecdb37': part_005f71ecdb37,
-    '1f9c7c27ee47': part_1f9c7c27ee47,
-    'a879a5dbaf4c': part_a879a5dbaf4c,
-    '3ea6f2f5433d': part_3ea6f2f5433d,
-    '043b6359485b': part_043b6359485b,
-    '81418816bd45': part_81418816bd45,
-    '5a0d0c111abb': part_5a0d0c111abb,
-    '368a97985781': part_368a97985781,
-    '29bae2ec6027': part_29bae2ec6027,
-    'a3de05044e0e': part_a3de05044e0e,
-    '078a17f1c5e6': part_078a17f1c5e6,
-    '972c410e1184': part_972c410e1184,
-    '694e5688c044': part_694e5688c044,
-    '5523d52d390b': part_5523d52d390b,
-    '335dda8883f4': part_335dda8883f4,
-    'f34ac3dc2437': part_f34ac3dc2437,
-    'ce0bf728f1b7': part_ce0bf728f1b7,
-    'e26ea938b5fc': part_e26ea938b5fc,
-    'e362cc1539a0': part_e362cc1539a0,
-    '213433ee8ab3': part_213433ee8ab3,
-    '1aa381bfb716': part_1aa381bfb716,
-    'd49dd52dcf3a': part_d49dd52dcf3a,
-    '2db3633f6702': part_2db3633f6702,
-    '2aa63fb87fc9': part_2aa63fb87fc9,
-    '34928c2a3d57': part_34928c2a3d57,
-    '462b41a6d1e7': part_462b41a6d1e7,
-    '31f748099d47': part_31f748099d47,
-    'd5557af2c7d2': part_d5557af2c7d2,
-    '42eaae842e52': part_42eaae842e52,
-    '4acc94c5957d': part_4acc94c5957d,
-    '10debdc405b6': part_10debdc405b6,
-    '14fc325fd15f': part_14fc325fd15f,
-    '4cb1b197728c': part_4cb1b197728c,
+    '66d5d749a1b1': part_66d5d749a1b1,
+    'f931a065f77e': part_f931a065f77e,
+    '9670eda00d40': part_9670eda00d40,
+    'd6f054899c8d': part_d6f054899c8d,
+    '986b93b62f47': part_986b93b62f47,
+    '4008e249beb6': part_4008e249beb6,
+    '65cf8546fe2f': part_65cf8546fe2f,
+    '9fa66b7280b5': part_9fa66b7280b5,
+    '7af7f3131346': part_7af7f3131346,
+    '4481eb9ef99a': part_4481eb9ef99a,
+    '5c914dbde132': part_5c914dbde132,
+    '7d6daaa2c8c2': part_7d6daaa2c8c2,
+    '30c10d0638a7': part_30c10d0638a7,
+    'e7910bf10c27': part_e7910bf10c27,
+    '04f2eb28e52c': part_04f2eb28e52c,
+    '92fa45c0a041': part_92fa45c0a041,
+    'e9a275ee6fab': part_e9a275ee6fab,
+    '98396a20f9db': part_98396a20f9db,
+    'de92a154c573': part_de92a154c573,
+    '8ab8b2721e01': part_8ab8b2721e01,
+    '6f105b027cad': part_6f105b027cad,
+    'dc88688de364': part_dc88688de364,
+    '6b0df9142133': part_6b0df9142133,
+    '9175c6509030': part_9175c6509030,
+    '810fb5021f52': part_810fb5021f52,
+    'c21defdb3d2e': part_c21defdb3d2e,
+    'b3efae3289fc': part_b3efae3289fc,
+    '7d8cc1b24595': part_7d8cc1b24595,
+    '30cb5570c4fe': part_30cb5570c4fe,
+    '97d8804cd0cf': part_97d8804cd0cf,
+    '27196d17e59d': part_27196d17e59d,
+    'a146ebccdf3c': part_a146ebccdf3c,
+    'c7bc81b71f81': part_c7bc81b71f81,
+    'b940e500c99e': part_b940e500c99e,
   },
 });

@@ -3,20 +3,20 @@
 import * as external0 from '../base/index.js';
 import * as external1 from '../protocol/index.js';
 import * as external2 from '../state-machine/index.js';
-import { read as release1_df2eee0e7163 } from '../releases/0001-df2eee0e7163.release.js';
+import { read as release2_665f2fee396d } from '../releases/0002-665f2fee396d.release.js';
 import { read as part_2d1b8a505fd4 } from '../releases/parts/configuration-class.2d1b8a505fd4.release.js';
-import { read as part_cf7311f9cff0 } from '../releases/parts/ervice-standard-configuration-machine-ts.cf7311f9cff0.release.js';
-import { read as part_5dc49ef07cf3 } from '../releases/parts/harding-weights-shard-weights-machine-ts.5dc49ef07cf3.release.js';
+import { read as part_26973b426c1e } from '../releases/parts/configuration-machine-ts.26973b426c1e.release.js';
 import { read as part_48419098857e } from '../releases/parts/master-class.48419098857e.release.js';
+import { read as part_6cf424d91f18 } from '../releases/parts/master-machine-ts.6cf424d91f18.release.js';
 import { read as part_b9cdaabe2477 } from '../releases/parts/member-registry-class.b9cdaabe2477.release.js';
-import { read as part_a3353079a28d } from '../releases/parts/membership-registry-membership-state-ts.a3353079a28d.release.js';
+import { read as part_63743cae366c } from '../releases/parts/member-registry-machine-ts.63743cae366c.release.js';
+import { read as part_abd27cdb57c2 } from '../releases/parts/membership-state-ts.abd27cdb57c2.release.js';
 import { read as part_82ec3dfaca0b } from '../releases/parts/placement-table-class.82ec3dfaca0b.release.js';
-import { read as part_f4473b4379cb } from '../releases/parts/shard-weights-class.f4473b4379cb.release.js';
-import { read as part_d50750c9a159 } from '../releases/parts/ship-registry-member-registry-machine-ts.d50750c9a159.release.js';
-import { read as part_3b1a5b29cf03 } from '../releases/parts/src-placement-placement-table-machine-ts.3b1a5b29cf03.release.js';
-import { read as part_551c2df10c22 } from '../releases/parts/src-placement-splits-ts.551c2df10c22.release.js';
-import { read as part_e50c0d4f4f04 } from '../releases/parts/src-service-standard-master-machine-ts.e50c0d4f4f04.release.js';
-import { read as part_9d666f34f14d } from '../releases/parts/src-sharding-ring-ts.9d666f34f14d.release.js';
+import { read as part_b91a9127edab } from '../releases/parts/placement-table-machine-ts.b91a9127edab.release.js';
+import { read as part_8632e2a1e2de } from '../releases/parts/ring-ts.8632e2a1e2de.release.js';
+import { read as part_3994561f35e4 } from '../releases/parts/shard-weights-class.3994561f35e4.release.js';
+import { read as part_878caee4f61a } from '../releases/parts/shard-weights-machine-ts.878caee4f61a.release.js';
+import { read as part_67391bd5c363 } from '../releases/parts/splits-ts.67391bd5c363.release.js';
 import { Application } from '../state-machine/index.js';
 
 export const application: Application = new Application({
@@ -29,21 +29,21 @@ export const application: Application = new Application({
     '../state-machine/index.js': external2,
   },
   manifests: [
-    release1_df2eee0e7163,
+    release2_665f2fee396d,
   ],
   parts: {
     '2d1b8a505fd4': part_2d1b8a505fd4,
     '48419098857e': part_48419098857e,
     'b9cdaabe2477': part_b9cdaabe2477,
     '82ec3dfaca0b': part_82ec3dfaca0b,
-    'f4473b4379cb': part_f4473b4379cb,
-    'cf7311f9cff0': part_cf7311f9cff0,
-    'e50c0d4f4f04': part_e50c0d4f4f04,
-    'a3353079a28d': part_a3353079a28d,
-    'd50750c9a159': part_d50750c9a159,
-    '551c2df10c22': part_551c2df10c22,
-    '3b1a5b29cf03': part_3b1a5b29cf03,
-    '9d666f34f14d': part_9d666f34f14d,
-    '5dc49ef07cf3': part_5dc49ef07cf3,
+    '3994561f35e4': part_3994561f35e4,
+    '26973b426c1e': part_26973b426c1e,
+    '6cf424d91f18': part_6cf424d91f18,
+    'abd27cdb57c2': part_abd27cdb57c2,
+    '63743cae366c': part_63743cae366c,
+    '67391bd5c363': part_67391bd5c363,
+    'b91a9127edab': part_b91a9127edab,
+    '8632e2a1e2de': part_8632e2a1e2de,
+    '878caee4f61a': part_878caee4f61a,
   },
 });

@@ -5,7 +5,7 @@ import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release1_9f0b1eefc67c } from '../releases/0001-9f0b1eefc67c.release.js';
 import { read as part_9421479155bd } from '../releases/parts/ledger-class.9421479155bd.release.js';
-import { read as part_9c5e051c6baf } from '../releases/parts/ledger-machine-ts.9c5e051c6baf.release.js';
+import { read as part_daa2b165576d } from '../releases/parts/ledger-machine-ts.daa2b165576d.release.js';
 
 export const application: Application = new Application({
   name: 'ledger',
@@ -20,6 +20,6 @@ export const application: Application = new Application({
   ],
   parts: {
     '9421479155bd': part_9421479155bd,
-    '9c5e051c6baf': part_9c5e051c6baf,
+    'daa2b165576d': part_daa2b165576d,
   },
 });

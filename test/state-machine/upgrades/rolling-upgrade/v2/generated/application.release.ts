@@ -7,8 +7,8 @@ import { read as release1_9f0b1eefc67c } from '../releases/0001-9f0b1eefc67c.rel
 import { read as release2_cca01806fabb } from '../releases/0002-cca01806fabb.release.js';
 import { read as part_9421479155bd } from '../releases/parts/ledger-class.9421479155bd.release.js';
 import { read as part_eab21969b416 } from '../releases/parts/ledger-class.eab21969b416.release.js';
-import { read as part_10179c1ae0f8 } from '../releases/parts/ledger-machine-ts.10179c1ae0f8.release.js';
-import { read as part_9c5e051c6baf } from '../releases/parts/ledger-machine-ts.9c5e051c6baf.release.js';
+import { read as part_5ccb29da5ec7 } from '../releases/parts/ledger-machine-ts.5ccb29da5ec7.release.js';
+import { read as part_daa2b165576d } from '../releases/parts/ledger-machine-ts.daa2b165576d.release.js';
 
 export const application: Application = new Application({
   name: 'ledger',
@@ -24,8 +24,8 @@ export const application: Application = new Application({
   ],
   parts: {
     '9421479155bd': part_9421479155bd,
-    '9c5e051c6baf': part_9c5e051c6baf,
+    'daa2b165576d': part_daa2b165576d,
     'eab21969b416': part_eab21969b416,
-    '10179c1ae0f8': part_10179c1ae0f8,
+    '5ccb29da5ec7': part_5ccb29da5ec7,
   },
 });
