@@ -55,6 +55,7 @@ describe('decoraft generate', () => {
       'a.client.ts',
       'a.operations.ts',
       'a.table.ts',
+      'application.release.ts',
       'b.client.ts',
       'b.operations.ts',
       'b.table.ts',
