@@ -108,10 +108,12 @@ test('the fingerprint of a caller has the name of its receiver, also of one that
   const workspace = createWorkspace({
     'caller.machine.ts': `${IMPORTS}import { A, B } from './receivers.machine.js';\n${machine('Caller', calls)}`,
   });
-  const [before, after] = ['first', 'second'].map((name) => {
+  const readFingerprint = (name: string) => {
     workspace.write('receivers.machine.ts', receivers(name));
     return run(workspace).builds.find((build) => build.name === 'Caller')!.model.code.fingerprint;
-  });
-  const changed = Object.keys(before!).filter((part) => before![part] !== after![part]);
+  };
+  const before = readFingerprint('first');
+  const after = readFingerprint('second');
+  const changed = Object.keys(before).filter((part) => before[part] !== after[part]);
   expect(changed).toEqual(['command choose', 'command link', 'command mail']);
 });

@@ -29,7 +29,7 @@ export function readNaming({ classes }: ClassChain, locate: Locate): NamingModel
     return kind ? { kind, member, position: locate(node) } : [];
   });
   if (!stated) return { ...NO_NAMING, faults };
-  const parameters = members.find(Node.isConstructorDeclaration)?.getParameters() ?? [];
+  const parameters = members.find((node) => Node.isConstructorDeclaration(node))?.getParameters() ?? [];
   const needsArguments = parameters.some((parameter) => !parameter.isOptional());
   return {
     registration: { ...stated, ...(needsArguments && { needsArguments }) },

@@ -14,7 +14,7 @@ export function createInstances<Instance extends object>(
   const entries = Object.entries(given).map(([name, value]) => {
     if (typeof value !== 'function') return [name, value] as const;
     const isClass = Object.getOwnPropertyDescriptor(value, 'prototype')?.writable === false;
-    if (!isClass) return [name, (value as () => Instance)()] as const;
+    if (!isClass) return [name, value()] as const;
     const remedy = `write new ${value.name}() for ${name}, with the arguments of its constructor`;
     throw new DecoraftError('InvalidArgument', `${value.name} is a class, not an instance; ${remedy}`);
   });
