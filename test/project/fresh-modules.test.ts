@@ -48,7 +48,7 @@ const LARGE = 'Array.from({ length: 3_000 }, (_, at) => at)';
 
 /** Returns a function that evaluates an expression in a call of its own. */
 function release(top: string, expression: string, experimentalDecorators = true): () => unknown {
-  const main = `import { cmd, StateMachine } from 'decoraft';
+  const main = `import { cmd, StateMachine, table } from 'decoraft';
 ${top}
 export class Main extends StateMachine { static run() { return ${expression}; } }`;
   const tsconfig = JSON.stringify({ compilerOptions: { target: 'es2022', experimentalDecorators } });
@@ -139,7 +139,7 @@ it.each<Row>([
   ['a plugin', `${TOOL} import 'feet';`, 'tool.format(1)', '1ft'],
   [
     'its order',
-    `${TOOL} const early = new Schema(); tool.setUnit('km');`,
+    `${TOOL} const early = { unit: tool.format('') }; tool.setUnit('km');`,
     '[tool.format(1), early.unit]',
     ['1km', 'm'],
   ],
@@ -167,6 +167,26 @@ it.each<Row>([
     'const all = []; class A extends StateMachine { static { all.push(this.name); } }',
     'all',
     ['A'],
+  ],
+  ['a declaration with a library', `${TOOL} const first = [next()];`, 'next()', 2],
+  [
+    'a statement that reads a machine',
+    `${TOOL} class A extends StateMachine { static unit = 'km'; } tool.setUnit(A.unit);`,
+    'tool.format(1)',
+    '1km',
+  ],
+  ['a later part', `${COUNTER} const all = {}; all.next = createCounter(); all.next();`, 'all.next()', 2],
+  [
+    'a decorator',
+    'const all = []; const note = (_, name) => void all.push(name); class A { @note f() {} }',
+    '[A.name, all]',
+    ['A', ['f']],
+  ],
+  [
+    'a plugin of a kept library',
+    `// decoraft-keep-loaded: slow\n${TOOL} ${COUNTER} const plugin = createCounter(); next(plugin);`,
+    '[typeof plugin, count]',
+    ['function', 1],
   ],
 ])('a call finds the set-up that is done by %s', checkRow);
 
@@ -213,7 +233,7 @@ it.each<Row>([
   ['overloads', 'export function f(): 1; export function f() { return this; }', 'f()', undefined],
   [
     'bound methods',
-    'class A { constructor() { this.f = this.f.bind(this); } f() { return 1; } }',
+    'class B { f() { return 1; } } class A extends B { constructor() { super(); this.f = this.f.bind(this); } }',
     'new A().f()',
     1,
   ],
@@ -224,6 +244,40 @@ it.each<Row>([
     "[basename('a/b'), path.extname('a.b')]",
     ['b', '.b'],
   ],
+  [
+    'enums that refer to others',
+    "enum A { S = 's', N = 1 } enum B { S = A.S, N = A.N, M }",
+    'B',
+    { S: 's', N: 1, M: 2, 1: 'N', 2: 'M' },
+  ],
+  ['an alias of a type', 'namespace Types { export type Id = 1; } import Id = Types.Id;', '1 as Id', 1],
+  [
+    'a shared part of a table',
+    `const zones = { eu: {} }; const all = [zones.eu, ...${LARGE}];`,
+    'all[0] === zones.eu',
+    true,
+  ],
+  [
+    'sorting a sorted table',
+    `const all = ${LARGE}; const top = all.sort((a, b) => a - b).slice(0, 2);`,
+    'top',
+    [0, 1],
+  ],
+  [
+    'a decorator that marks its class',
+    'const mark = (target, name, { value }) => ((target.marked ??= []).push(name), { value: () => value() }); class A extends StateMachine { @mark f() { return 1; } }',
+    '[new A().f(), new A().marked]',
+    [1, ['f']],
+  ],
+  [
+    'a singleton',
+    'class A { static only?: A; static get() { return (A.only ??= new A()); } }',
+    'A.get() === A.get()',
+    true,
+  ],
+  ['the namespace of JSON', "import * as data from './data.json';", '({ ...data }).list', [1]],
+  ['symbols', 'const keys = { a: Symbol() }; const { a } = keys;', 'a === keys.a', true],
+  ['names', 'var A = class {}, f = () => {};', '[A.name, f.name]', ['A', 'f']],
 ])('a release keeps the meaning of %s', checkRow);
 
 it.each([
@@ -246,6 +300,13 @@ it.each([
 
 it('no call can change a large Set', () => {
   expect(release(`const numbers = new Set(${LARGE});`, 'numbers.add(-1)')).toThrow('is a constant');
+});
+
+it('the index of a table does not keep the library of its constructor', () => {
+  const top = `${TOOL} class A extends StateMachine { rows = table({ indexes: { byNumber: { key: next } } }); }`;
+  const machine = release(top, 'new A()')() as { rows: { indexes: { byNumber: { key: () => number } } } };
+  const call = (): number => runPure(findRealm(machine), machine.rows.indexes.byNumber.key);
+  expect([call(), call()]).toEqual([1, 1]);
 });
 
 it('refuses a constant that should be secret', () => {
@@ -282,9 +343,9 @@ class A extends StateMachine { static list = []; @cmd({ input: schema, roles: RO
     expect(countLoads(`// decoraft-keep-loaded: it is slow\n${TOOL}${SCHEMAS}`, '[schema, next()]')).toBe(0);
   });
 
-  it('does not include the other values that a library has made', () => {
+  it('does not include the other schemas of a library', () => {
     const other = 'const other = new Schema(Reflect.toolLoaded?.());';
-    expect(countLoads(TOOL + SCHEMAS + other, 'schema')).toBe(2);
+    expect(countLoads(TOOL + other + SCHEMAS, 'schema')).toBe(2);
   });
 });
 

@@ -168,7 +168,7 @@ export class Graph {
 }
 
 /** Git may check files out with other line breaks. */
-function readText(path: string): string {
+export function readText(path: string): string {
   return readFileSync(path, 'utf8')
     .replace(/^\uFEFF?(?:#!.*)?/, '')
     .replaceAll('\r\n', '\n');

@@ -1,6 +1,6 @@
 /** Follows each import through all re-exports to its variable, so that a node has no exports to search. */
 import { listExports } from '../bundler.js';
-import type { LibraryEntry, OwnFile, Target } from './graph.js';
+import { type LibraryEntry, type OwnFile, readText, type Target } from './graph.js';
 import { type Import, NAMESPACE, REQUIRED } from './module-shape.js';
 import { toValueName } from './rewriter.js';
 
@@ -71,6 +71,7 @@ export class Linker {
   #listNames(target: Target, route: readonly Target[] = []): readonly string[] {
     if (target.kind === 'external' || route.includes(target)) return [];
     if (target.kind === 'own') {
+      if (isJson(target)) return ['default', ...Object.keys(JSON.parse(readText(target.path)) ?? {})];
       const inherited = listStars(target).flatMap((star) => this.#listNames(star, [...route, target]));
       return [...new Set([...target.module.exports.keys(), ...inherited])];
     }

@@ -2,7 +2,7 @@
 import { ts } from 'ts-morph';
 import { compileFile, isDecoraft } from '../bundler.js';
 import { type ModuleShape, NAMESPACE, readShape } from './module-shape.js';
-import { Rewriter, toValueName, toVariableName, wrapNamespaces } from './rewriter.js';
+import { Rewriter, toValueName, toVariableName, finishCompiled } from './rewriter.js';
 import { type MappedCode, toScript } from './script.js';
 
 export interface OwnModule extends ModuleShape {
@@ -76,7 +76,7 @@ export function compileOwnModule(
     usedImports: [...shape.imports.keys()].filter(
       (variable) => uses.has(variable) && !variables.has(variable),
     ),
-    script: toScript({ ...compiled, text: wrapNamespaces(compiled.text) }),
+    script: toScript({ ...compiled, text: finishCompiled(compiled.text) }),
   };
 }
 

@@ -10,9 +10,9 @@
  */
 import { ts } from 'ts-morph';
 import { getName } from '../read/fingerprint/members.js';
-import { DEFAULT_VARIABLE, type ModuleShape, REQUIRED } from './module-shape.js';
+import { DEFAULT_VARIABLE, type ModuleShape, NAMESPACE, REQUIRED } from './module-shape.js';
 import { isConstant, isKeptLoaded, isStatefulStatic, listBoundNames, readKind } from './statements.js';
-import { isAssigned } from './syntax.js';
+import { isAssigned, listOwnNodes } from './syntax.js';
 import { TextEdits } from './text-edits.js';
 import { declaresAssignables, isOnlyType, isReference, TopLevel } from './top-level.js';
 
@@ -24,9 +24,13 @@ export const toVariableName = (name: string): string => `${name}$$variable`;
 const NAMESPACE_START = /^\$\$beginNamespace\("(.+)"\);$/gm;
 const NAMESPACE_END = /^\$\$endNamespace\("(.+)"\);$/gm;
 
-/** A namespace cannot lie in a function until it is compiled. Takes the compiled code, and wraps them there. */
-export function wrapNamespaces(code: string): string {
+/** The compiler takes a member for a number if it cannot see its value. */
+const COMPUTED_MEMBER = /^( *)(\w+)\[\2\[(".+?")\] = (.*[^\d\n])\] = \3;$/gm;
+
+/** Takes the compiled code. Corrects its enums, and wraps its namespaces, which TypeScript allows in no function. */
+export function finishCompiled(code: string): string {
   return code
+    .replaceAll(COMPUTED_MEMBER, '$1if (typeof ($2[$3] = $4) !== "string") $2[$2[$3]] = $3;')
     .replaceAll(
       NAMESPACE_START,
       (_, name) => `$$module.statement("computed", [], () => { var ${name} = ${name}$$.value;`,
@@ -56,11 +60,17 @@ export class Rewriter {
 
   rewrite(): string {
     for (const node of this.#file.statements) {
-      if (hasNoCode(node)) this.#edits.replace(node, '');
+      if (hasNoCode(node) || this.#isAliasOfType(node)) this.#edits.replace(node, '');
       else if (ts.isModuleDeclaration(node) || this.#isMergedEnum(node)) this.#markNamespace(node);
       else this.#wrapStatement(node);
     }
     return this.#edits.apply();
+  }
+
+  /** Whether a statement is like `import Id = Types.Id`. */
+  #isAliasOfType(node: ts.Statement): boolean {
+    const root = ts.isImportEqualsDeclaration(node) && node.moduleReference.getFirstToken();
+    return !!root && ts.isIdentifier(root) && this.#topLevel.findDeclarations(root).length === 0;
   }
 
   #isMergedEnum(node: ts.Node): boolean {
@@ -109,6 +119,8 @@ export class Rewriter {
     if (declaresAssignables(node)) return this.#convertToAssignments(node);
     if (isStatefulStatic(node) && getName(node) !== '') return this.#visitStaticField(node);
     if (ts.isDecorator(node)) return this.#visitDecorator(node);
+    if (ts.isEnumMember(node) && !node.initializer) return this.#numberMember(node);
+    if (this.#isForeignTableOption(node)) return this.#wrapInCall('tableOptions', node);
     const required = findRequired(node);
     if (required !== undefined) return this.#importRequired(node, required);
     if (this.#hasOuterEffect(node)) this.#edits.insert(node.getStart(), '$$module.noteEffect(), ');
@@ -150,7 +162,13 @@ export class Rewriter {
       this.#edits.replace(name, `${isShorthand ? `${name.text}: ` : ''}${toValueName(name.text)}`);
     } else name.elements.forEach(this.#convertToTarget);
     if (type) this.#edits.replaceRange(name.end, type.end, '');
-    for (const part of [propertyName, initializer]) if (part) this.#visit(part);
+    if (propertyName) this.#visit(propertyName);
+    if (!initializer) return;
+    // A function takes its name from a key, but not from the property that it is assigned to.
+    const takesName =
+      ts.isIdentifier(name) && (ts.isFunctionLike(initializer) || ts.isClassLike(initializer));
+    const [before, after] = takesName ? [`{ ${name.text}: `, ` }.${name.text}`] : ['', ''];
+    this.#edits.wrap(initializer, before, after, () => this.#visit(initializer));
   };
 
   #visitStaticField(node: ts.PropertyDeclaration): void {
@@ -166,19 +184,47 @@ export class Rewriter {
     this.#edits.replaceRange(initializer.end, node.end, end);
   }
 
-  #visitDecorator({ expression, parent }: ts.Decorator): void {
-    const imported = this.#shape.imports.get(findRootName(expression)?.text ?? '');
-    if (imported && this.#isDecoraft(imported.specifier)) return this.#visitOptions(expression);
-    if (!ts.isFunctionLike(parent)) return this.#visit(expression);
-    this.#edits.wrap(expression, '$$module.decorator(() => (', '))', () => this.#visit(expression));
+  /** The compiler can only count on from a literal. */
+  #numberMember(member: ts.EnumMember): void {
+    const { members, name } = member.parent;
+    const previous = members[members.indexOf(member) - 1]?.name as ts.Identifier | undefined;
+    if (previous) this.#edits.insert(member.end, ` = ${name.text}[${JSON.stringify(previous.text)}] + 1`);
   }
 
-  /** Takes the expression of a decorator of Decoraft. */
-  #visitOptions(node: ts.Expression): void {
-    if (!ts.isCallExpression(node)) return this.#visit(node);
-    this.#visit(node.expression);
-    for (const options of node.arguments)
-      this.#edits.wrap(options, '$$module.options(() => (', '))', () => this.#visit(options));
+  #visitDecorator({ expression, parent }: ts.Decorator): void {
+    if (this.#findDecoraftExport(expression) === undefined) {
+      const mayBeOfMachine =
+        ts.isFunctionLike(parent) && (parent.parent as ts.ClassDeclaration).heritageClauses;
+      return mayBeOfMachine ? this.#wrapInCall('decorator', expression) : this.#visit(expression);
+    }
+    if (!ts.isCallExpression(expression)) return this.#visit(expression);
+    this.#visit(expression.expression);
+    for (const options of expression.arguments) this.#wrapInCall('options', options);
+  }
+
+  /** Whether a node is the argument of `table`, and has functions that are not written in it. */
+  #isForeignTableOption(node: ts.Node): boolean {
+    const { parent } = node;
+    if (!ts.isObjectLiteralExpression(node) || !ts.isCallExpression(parent)) return false;
+    return (
+      this.#findDecoraftExport(parent) === 'table' &&
+      listOwnNodes(node).filter(ts.isIdentifier).some(isReference)
+    );
+  }
+
+  /** Returns the name of the export with which an expression starts. */
+  #findDecoraftExport(expression: ts.Node): string | undefined {
+    const root = findRootName(expression);
+    const imported = root && this.#shape.imports.get(root.text);
+    if (!imported || !this.#isDecoraft(imported.specifier) || !this.#needsVariable(root)) return undefined;
+    return imported.name === NAMESPACE ? root.parent.getLastToken()!.getText() : imported.name;
+  }
+
+  /** Passes a function that computes an expression to a method of `$$module`. */
+  #wrapInCall(method: string, node: ts.Node): void {
+    const visit = (): void =>
+      ts.isIdentifier(node) ? this.#visit(node) : ts.forEachChild(node, this.#visit);
+    this.#edits.wrap(node, `$$module.${method}(() => (`, '))', visit);
   }
 
   #importRequired(node: ts.Node, specifier: string): void {

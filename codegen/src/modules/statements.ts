@@ -1,10 +1,12 @@
 /** Reads the top-level statements of a file. Decoraft's `modules/variables.ts` describes their kinds. */
 import { ts } from 'ts-morph';
 import { isErased } from '../read/fingerprint/bindings.js';
-import { getName, isStatic } from '../read/fingerprint/members.js';
+import { isStatic } from '../read/fingerprint/members.js';
 import { unwrap } from '../read/fingerprint/syntax.js';
 import { isAssigned, listOwnNodes } from './syntax.js';
 
+/** In a package, such a statement follows a class for each decorator of Decoraft. It sets no library up. */
+const COMPILED_DECORATOR = /^__decorate\w*\(\[\s*(?:cmd|qry|index|signal|workflow)\b/;
 const KEEP_LOADED = /decoraft-keep-loaded: *\S/;
 
 /** Whether the comment before a statement lets all calls share its value, with a reason. */
@@ -29,12 +31,18 @@ export function isConstant(list: ts.VariableDeclarationList): boolean {
 
 export function readKind(node: ts.Statement): 'function' | 'enum' | 'literal' | 'computed' | 'effect' {
   if (ts.isEnumDeclaration(node)) return 'enum';
-  if (ts.isImportEqualsDeclaration(node)) return 'literal';
+  if (ts.isImportEqualsDeclaration(node) || COMPILED_DECORATOR.test(node.getText())) return 'literal';
   const values = listValues(node);
   if (!values) return 'effect';
   if (values.every(isStatelessCode)) return 'function';
-  const runsCode = (each: ts.Node): boolean => ts.isCallLikeExpression(each) || ts.isClassLike(each);
   return [node, ...listOwnNodes(node)].some(runsCode) ? 'computed' : 'literal';
+}
+
+function runsCode(node: ts.Node): boolean {
+  if (ts.isCallExpression(node) && node.expression.getText() === 'Object.freeze') return false;
+  return (
+    ts.isCallLikeExpression(node) || ts.isClassLike(node) || ts.isDeleteExpression(node) || isAssigned(node)
+  );
 }
 
 /** Returns `undefined` for a statement that declares nothing. */
@@ -56,23 +64,16 @@ function isStatelessCode(node: ts.Node): boolean {
   const hasState = members.some(
     (member) => ts.isClassStaticBlockDeclaration(member) || isStatefulStatic(member),
   );
-  return !hasCalls && !hasMixin && !hasState && !overridesMethod(node);
+  return !hasCalls && !hasMixin && !hasState;
 }
 
 /** Whether a member is a static field whose value, or private name, a frozen class would not protect. */
 export function isStatefulStatic(member: ts.Node): member is ts.PropertyDeclaration {
   if (!ts.isPropertyDeclaration(member) || !isStatic(member) || isErased(member)) return false;
   if (ts.isPrivateIdentifier(member.name)) return true;
+  if (ts.getDecorators(member)?.length) return false;
   const value = member.initializer && unwrap(member.initializer);
-  if (!value || ts.isFunctionLike(value)) return false;
+  if (!value) return true;
+  if (ts.isFunctionLike(value)) return false;
   return ts.isIdentifier(value) || ts.isRegularExpressionLiteral(value) || !ts.isToken(value);
-}
-
-/** `this.run = this.run.bind(this)` fails if the prototype is frozen. */
-function overridesMethod(owner: ts.ClassLikeDeclaration): boolean {
-  const methods = new Set(owner.members.filter(ts.isMethodDeclaration).map(getName));
-  const assignsMethod = (node: ts.Node): boolean =>
-    (ts.isPropertyAccessExpression(node) && methods.has(node.name.text) && isAssigned(node)) ||
-    ts.forEachChild(node, assignsMethod) === true;
-  return assignsMethod(owner);
 }

@@ -144,8 +144,8 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a set-up lacks the declarations that change its data',
-    file: 'packages/decoraft/src/state-machine/modules/lifetimes.ts',
-    find: 'trace.changed.has(variable) ||',
+    file: 'packages/decoraft/src/state-machine/modules/first-evaluation.ts',
+    find: 'if (trace.statement.hasCalls) before.set(variable, this.readContents(variable).parts);',
     replace: '',
     test: 'test/project/fresh-modules.test.ts',
     title: 'finds the set-up',

@@ -1,7 +1,7 @@
 /** Looks into a top-level value, without running any of its code. */
 import { getBytes, isObject } from '../../base/index.js';
 import { StateMachine } from '../api/machine.js';
-import { freezeConstant } from '../state/object-graph.js';
+import { freezeConstant, isReference } from '../state/object-graph.js';
 
 export interface Contents {
   /** All keys and values that it reaches through data. A change of the data changes this list. */
@@ -24,7 +24,7 @@ const FREEZABLE_PROTOTYPES = new Set<unknown>([
 const OTHER_DATA_PROTOTYPES = new Set<unknown>([Date.prototype, RegExp.prototype]);
 const CHANGING_METHODS = ['add', 'set', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
 
-export const isPrimitive = (value: unknown): boolean => Object(value) !== value;
+export const isPrimitive = (value: unknown): boolean => !isReference(value);
 
 const isFreezable = (value: object): boolean => FREEZABLE_PROTOTYPES.has(Reflect.getPrototypeOf(value));
 
@@ -41,6 +41,12 @@ export function isContainer(value: unknown): value is object {
 export function isMachineClass(value: unknown): value is Function {
   return typeof value === 'function' && value.prototype instanceof StateMachine;
 }
+
+export const STANDARD_SCHEMA = '~standard';
+
+/** See https://standardschema.dev. */
+export const isSchema = (value: unknown): boolean =>
+  !isPrimitive(value) && STANDARD_SCHEMA in (value as object);
 
 /** @param opensFunction Whether to include the properties and methods of a value that is a function. */
 export function readContents(value: unknown, opensFunction: boolean): Contents {
@@ -64,10 +70,35 @@ function listParts(object: object): Iterable<unknown> {
   if (isCollection(object)) return [...object.entries()].flat();
   if (object instanceof Date) return [object.getTime()];
   if (ArrayBuffer.isView(object)) return getBytes(object);
-  return Reflect.ownKeys(object).flatMap((key) => {
+  const parts = [];
+  for (const key of Reflect.ownKeys(object)) {
     const { get, set, value } = Reflect.getOwnPropertyDescriptor(object, key)!;
-    return [key, get ?? set ?? value];
-  });
+    parts.push(key, get ?? set ?? value);
+  }
+  return parts;
+}
+
+/** Freezes a function or class, with its prototype. */
+export function freezeCode(code: Function): Function {
+  const contents = readContents(code, true);
+  contents.objects.forEach(allowOverrides);
+  freezeContents(contents);
+  return code;
+}
+
+/** A frozen property also forbids `this.run = this.run.bind(this)` in an heir. An accessor does not. */
+function allowOverrides(owner: object): void {
+  for (const [name, { value: inherited, writable }] of Object.entries(
+    Object.getOwnPropertyDescriptors(owner),
+  )) {
+    if (!writable || name === 'constructor') continue;
+    Reflect.defineProperty(owner, name, {
+      get: () => inherited,
+      set(value) {
+        Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
+      },
+    });
+  }
 }
 
 /** Freezes the objects of a value, and the functions in them. */
@@ -76,7 +107,7 @@ export function freezeContents({ objects, parts }: Contents): void {
     for (const name of CHANGING_METHODS)
       if (name in object) Reflect.defineProperty(object, name, { value: refuseChange });
   for (const object of [...objects, ...parts.filter((part) => typeof part === 'function')])
-    if (!ArrayBuffer.isView(object) && !(object instanceof RegExp)) freezeConstant(object);
+    if (!ArrayBuffer.isView(object)) freezeConstant(object);
 }
 
 /** `Object.freeze` alone does not protect a Map or Set. */

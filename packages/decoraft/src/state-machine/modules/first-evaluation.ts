@@ -13,8 +13,6 @@ export interface Trace {
   readonly reached: Set<Variable>;
   /** The variables that it has declared or assigned. */
   readonly assigned: Set<Variable>;
-  /** The variables in whose data it has made a visible change. */
-  readonly changed: Set<Variable>;
   /** Whether it has run a statement such as `dayjs.extend(utc)`, perhaps within a function. */
   hasEffects: boolean;
   hasDrawnSecret: boolean;
@@ -61,7 +59,7 @@ export class FirstEvaluation implements Values {
       this.#running = outer;
     }
     for (const [variable, parts] of before)
-      if (!areIdentical(parts, this.readContents(variable).parts)) trace.changed.add(variable);
+      if (!areIdentical(parts, this.readContents(variable).parts)) this.#addOrigin(variable, trace);
     statement.position = this.traces.push(trace);
   }
 
@@ -80,17 +78,16 @@ export class FirstEvaluation implements Values {
   write(variable: Variable, value: unknown): void {
     const { trace } = this.#running!;
     this.values.set(variable, value);
-    if (trace.assigned.has(variable)) return;
     trace.assigned.add(variable);
     trace.statement.used.add(variable);
-    this.#origins.set(variable, [...this.listOrigins(variable), trace]);
+    this.#addOrigin(variable, trace);
   }
 
   noteEffect(): void {
     this.#running!.trace.hasEffects = true;
   }
 
-  /** Returns the statements that have declared or assigned a variable. */
+  /** Returns the statements that have declared, assigned or visibly changed a variable. */
   listOrigins(variable: Variable): readonly Trace[] {
     return this.#origins.get(variable) ?? [];
   }
@@ -99,11 +96,16 @@ export class FirstEvaluation implements Values {
     return readContents(this.values.get(variable), variable.declaration?.kind === 'function');
   }
 
+  #addOrigin(variable: Variable, trace: Trace): void {
+    const origins = this.listOrigins(variable);
+    if (!origins.includes(trace)) this.#origins.set(variable, [...origins, trace]);
+  }
+
   #reach(variable: Variable, running: Running): void {
     const { before, trace } = running;
     if (trace.reached.has(variable)) return;
     trace.reached.add(variable);
-    before.set(variable, this.readContents(variable).parts);
+    if (trace.statement.hasCalls) before.set(variable, this.readContents(variable).parts);
     const value = this.values.get(variable);
     if (isPrimitive(value) || isMachineClass(value)) return;
     for (const { reached, statement } of this.listOrigins(variable))
@@ -116,7 +118,6 @@ function createTrace(statement: Statement): Trace {
     statement,
     reached: new Set(),
     assigned: new Set(),
-    changed: new Set(),
     hasEffects: statement.kind === 'effect',
     hasDrawnSecret: false,
   };

@@ -1,122 +1,69 @@
-/**
- * Decides, from the first evaluation, which statements set each variable up, and which values calls may share.
- *
- * A needless statement in a set-up only costs time. A missing one gives a value that differs from plain JavaScript,
- * but in the same way on all replicas. Only a shared value that changes could make them differ, so those are frozen.
- */
+/** Decides which values the calls may share. A shared value that changed would make replicas differ, so it is frozen. */
 import {
-  type Contents,
+  freezeCode,
   freezeContents,
   isContainer,
   isFrozen,
   isMachineClass,
   isPrimitive,
 } from './contents.js';
-import type { FirstEvaluation, Trace } from './first-evaluation.js';
+import type { Trace } from './first-evaluation.js';
+import type { Loaded } from './setups.js';
 import type { Lifetime, Statement, Variable } from './variables.js';
 
 /** Data with more keys and values is frozen and shared. Building this much takes about 10 µs. */
 const MAX_REBUILT_PARTS = 2_000;
 
-/** A variable at the end of the first evaluation. */
-interface Loaded {
-  readonly variable: Variable;
-  readonly value: unknown;
-  readonly contents: Contents;
-  /** The statements that have declared or assigned it. */
-  readonly origins: readonly Trace[];
-  /** These, and the origins of all from which they have made the value. */
-  readonly ancestors: readonly Trace[];
-  readonly libraries: readonly Statement[];
-}
-
-/** Sets `setup` and `lifetime` of all variables. @throws TypeError For a constant that should be secret. */
-export function assignLifetimes(evaluation: FirstEvaluation): void {
-  const all = Array.from(evaluation.values.keys(), (variable) => describe(variable, evaluation));
-  const configuring = new Set(evaluation.traces.filter((trace) => mayConfigure(trace, evaluation)));
-  const setupCounts = new Map<Statement, number>();
-  for (const loaded of all) {
-    loaded.variable.setup = findSetup(loaded, evaluation.traces, configuring);
-    for (const each of loaded.variable.setup) setupCounts.set(each, (setupCounts.get(each) ?? 0) + 1);
-  }
-  // A statement that runs again for another variable would write to the frozen value, or create a second one.
-  const isIndependent = ({ variable }: Loaded): boolean =>
-    variable.declaration !== undefined && variable.setup.every((each) => setupCounts.get(each) === 1);
-  // These come first, because small constants may be parts of them.
-  for (const loaded of all) if (isIndependent(loaded) && isTable(loaded)) freezeContents(loaded.contents);
+/** Sets `lifetime` of all variables. @throws TypeError For a constant that should be secret. */
+export function assignLifetimes(all: readonly Loaded[], traces: readonly Trace[]): void {
+  const independent = new Set(listIndependent(all));
+  const data = new Set([...independent].filter(isOwnData));
+  freezeTables(all, data);
   for (const loaded of all) {
     const { contents, value, variable } = loaded;
-    if (isIndependent(loaded) && (isStateless(variable) || isFrozenData(loaded))) {
-      freezeContents(contents);
-      variable.makeConstant(value);
-    } else if (isMachineClass(value) || isPrimitiveConstant(loaded)) variable.makeConstant(value);
+    if (isMachineClass(value) || isPrimitiveConstant(loaded)) variable.makeConstant(value);
+    else if (data.has(loaded) && contents.objects.every(isFrozen)) variable.makeConstant(value);
+    else if (independent.has(loaded) && isStateless(variable))
+      variable.makeConstant(freezeCode(value as Function));
     else variable.lifetime = chooseLifetime(loaded);
   }
+  keepPlugins(all, traces);
 }
 
-function describe(variable: Variable, evaluation: FirstEvaluation): Loaded {
-  const origins = evaluation.listOrigins(variable);
-  const sources = origins
-    .flatMap(({ reached }) => [...reached])
-    .filter((source) => !isPrimitive(evaluation.values.get(source)));
-  const ancestors = [
-    ...new Set([...origins, ...sources.flatMap((source) => evaluation.listOrigins(source))]),
-  ];
-  return {
-    variable,
-    value: evaluation.values.get(variable),
-    contents: evaluation.readContents(variable),
-    origins,
-    ancestors,
-    libraries: ancestors.map(({ statement }) => statement).filter(({ kind }) => kind === 'library'),
-  };
+/** A statement that runs again for another variable would write to a frozen value, or create a second one. */
+function listIndependent(all: readonly Loaded[]): readonly Loaded[] {
+  const counts = new Map<Statement, number>();
+  for (const each of all.flatMap(({ variable }) => variable.setup))
+    counts.set(each, (counts.get(each) ?? 0) + 1);
+  return all.filter(
+    ({ variable }) => variable.declaration && variable.setup.every((each) => counts.get(each) === 1),
+  );
 }
 
-/**
- * Whether a statement may have changed a setting of the libraries that it has used. `z.object({})` runs for its
- * result. `setUp()` and `Decimal.set({})` return nothing new, so they run for their effects.
- */
-function mayConfigure(
-  { assigned, hasEffects, reached, statement }: Trace,
-  { values }: FirstEvaluation,
-): boolean {
-  const inputs = [...reached].filter((variable) => !assigned.has(variable)).map((each) => values.get(each));
-  // A compiler turns each decorator into such a statement.
-  if (statement.kind === 'effect') return !inputs.some(isMachineClass);
-  if (statement.kind !== 'computed') return statement.kind === 'member' && hasEffects;
-  const exported = [...reached]
-    .filter(({ declaration }) => declaration?.kind === 'library')
-    .flatMap((library) => Object.values(values.get(library) as Record<string, () => unknown>))
-    .map((read) => read());
-  const isNew = (value: unknown): boolean => !isPrimitive(value) && ![...inputs, ...exported].includes(value);
-  return hasEffects || !Array.from(assigned, (variable) => values.get(variable)).some(isNew);
+function isOwnData({ contents, libraries, value }: Loaded): boolean {
+  return !isPrimitive(value) && contents.isFreezable && libraries.length === 0;
 }
 
-/** Returns the statements that may have changed a variable, and those that have read it before its last change. */
-function findSetup(
-  { contents, libraries, origins, value, variable }: Loaded,
-  traces: readonly Trace[],
-  configuring: ReadonlySet<Trace>,
-): readonly Statement[] {
-  const mayHideState = contents.hasCode && !isMachineClass(value) && origins.some(hasCalls);
-  const mayChange = (trace: Trace): boolean =>
-    trace.assigned.has(variable) ||
-    trace.changed.has(variable) ||
-    (mayHideState && (libraries.length > 0 ? configuring.has(trace) : hasCalls(trace)));
-  const users = traces.filter(({ assigned, reached }) => assigned.has(variable) || reached.has(variable));
-  return users.slice(0, users.findLastIndex(mayChange) + 1).map(({ statement }) => statement);
-}
-
-const hasCalls = ({ statement }: Trace): boolean => !['function', 'enum', 'literal'].includes(statement.kind);
-
-/** Whether a value is data that would take long to build for each call. */
-function isTable({ contents, libraries, variable }: Loaded): boolean {
-  const isLarge = contents.parts.length > MAX_REBUILT_PARTS || variable.declaration?.kind === 'enum';
-  return isLarge && contents.isFreezable && libraries.length === 0;
-}
-
-function isFrozenData({ contents: { isFreezable, objects }, libraries }: Loaded): boolean {
-  return isFreezable && libraries.length === 0 && objects.length > 0 && objects.every(isFrozen);
+/** Freezes the data that would take long to build for each call, with the values whose objects it contains. */
+function freezeTables(all: readonly Loaded[], data: ReadonlySet<Loaded>): void {
+  const large = new Set(
+    all.filter(({ contents }) => contents.parts.length > MAX_REBUILT_PARTS).map(({ variable }) => variable),
+  );
+  for (const loaded of data) {
+    const { contents, sources, variable } = loaded;
+    const { hasCalls, kind } = variable.declaration!;
+    const isSlow =
+      kind === 'enum' || large.has(variable) || (hasCalls && sources.some((source) => large.has(source)));
+    if (!isSlow) continue;
+    const objects = new Set(contents.objects);
+    const related = all.filter(
+      (other) =>
+        sources.includes(other.variable) && other.contents.objects.some((object) => objects.has(object)),
+    );
+    // Otherwise `===` would tell an object in the table from the same object of a call.
+    if (related.every((other) => data.has(other)))
+      for (const each of [loaded, ...related]) freezeContents(each.contents);
+  }
 }
 
 /** Whether a variable is a function or class without added properties, and with such a base class. */
@@ -126,8 +73,10 @@ function isStateless(variable: Variable): boolean {
   return [...declaration.used].every((other) => other === variable || other.lifetime === 'constant');
 }
 
-function isPrimitiveConstant({ origins, value, variable }: Loaded): boolean {
+function isPrimitiveConstant({ origins, sources, value, variable }: Loaded): boolean {
   if (!variable.declaration || !isPrimitive(value)) return false;
+  // Each call creates the symbols of its objects again.
+  if (typeof value === 'symbol') return sources.length === 0;
   if (value === undefined || !origins.some(({ hasDrawnSecret }) => hasDrawnSecret)) return true;
   throw new TypeError(
     `crypto has no random values while a module loads, but ${variable.name} needs one; create the value in a command`,
@@ -141,4 +90,15 @@ function chooseLifetime({ ancestors, contents, libraries, origins, value }: Load
   // The comment covers the objects of the library, and not own data that contains some.
   if (libraries.every(({ isKept }) => isKept) && !isContainer(value)) return 'kept';
   return ancestors.some(({ hasDrawnSecret }) => hasDrawnSecret) ? 'call' : 'input';
+}
+
+/** After `marked.use(plugin)`, a call that computed `plugin` again would add it to a kept library again. */
+function keepPlugins(all: readonly Loaded[], traces: readonly Trace[]): void {
+  const variables = all.map(({ variable }) => variable);
+  const ofKept = new Set(variables.flatMap(({ lifetime, setup }) => (lifetime === 'kept' ? setup : [])));
+  for (const { hasEffects, statement } of traces) {
+    if (!hasEffects || !ofKept.has(statement)) continue;
+    for (const variable of variables)
+      if (variable.lifetime !== 'constant' && variable.setup.includes(statement)) variable.lifetime = 'kept';
+  }
 }

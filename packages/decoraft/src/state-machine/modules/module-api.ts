@@ -1,14 +1,13 @@
 /** The object `$$module` in released code. Release files are never rewritten, so its members are a format. */
 import { isObject } from '../../base/index.js';
-import { isMachineClass } from './contents.js';
+import { isPlainObject } from '../../protocol/index.js';
+import { isMachineClass, isSchema, STANDARD_SCHEMA } from './contents.js';
 import type { Program } from './program.js';
 import { Statement, type StatementKind, type Variable } from './variables.js';
 
 /** A variable, or something that released code reads like one. */
 type Binding = Readonly<Pick<Variable, 'value'>>;
 type AnyFunction = (...args: unknown[]) => unknown;
-
-const STANDARD_SCHEMA = '~standard';
 
 export class ModuleApi {
   /** In the order of the source. */
@@ -81,11 +80,12 @@ export class ModuleApi {
   options(compute: () => object): object {
     if (!this.#program.firstEvaluation) return compute();
     const variable = this.#declare('the options of a decorator', compute);
-    const options = Object.entries(Object(this.#peek(variable))).map(([name, first]) => [
-      name,
-      forward(first, () => Reflect.get(variable.value as object, name)),
-    ]);
-    return Object.fromEntries(options);
+    return forward(this.#peek(variable), () => variable.value) as object;
+  }
+
+  /** Returns the options of a table. Its instance outlasts the call, so each use of a function computes them again. */
+  tableOptions(compute: () => unknown): unknown {
+    return forward(compute(), compute);
   }
 
   /** Returns a decorator of the user. If that replaces a method, as `@memoize` does, each call applies it again. */
@@ -99,7 +99,7 @@ export class ModuleApi {
       const copyArguments = (): unknown[] =>
         isStandard
           ? [target, { ...context, metadata: {}, addInitializer() {} }]
-          : [Object.create(target as object), context, { ...original }];
+          : [createStandIn(target as object), context, { ...original }];
       const variable = this.#declare('a decorated method', () => {
         const given = this.#program.firstEvaluation ? args : copyArguments();
         const result = compute()(...given);
@@ -130,16 +130,34 @@ export class ModuleApi {
   }
 }
 
-/** Returns a stand-in for a schema, a list of schemas or a function, which passes each use on to the current value. */
+/** Returns a class or prototype with the name and the methods of another, to which a decorator may attach anything. */
+function createStandIn(target: object): object {
+  const isStatic = typeof target === 'function';
+  const type = Object.defineProperty(function () {}, 'name', {
+    value: (isStatic ? target : target.constructor).name,
+  });
+  const standIn: object = isStatic ? type : type.prototype;
+  for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(target)))
+    if (typeof value === 'function' && name !== 'constructor') Reflect.set(standIn, name, value);
+  return standIn;
+}
+
+/** Returns a copy of a value, whose schemas and functions pass each use on to their current versions. */
 function forward(first: unknown, getCurrent: () => unknown): unknown {
   if (Array.isArray(first))
     return first.map((item, at) => forward(item, () => (getCurrent() as unknown[])[at]));
-  if (STANDARD_SCHEMA in Object(first))
+  if (isSchema(first))
     return {
       get [STANDARD_SCHEMA]() {
         return Reflect.get(getCurrent() as object, STANDARD_SCHEMA);
       },
     };
+  if (isPlainObject(first)) {
+    const read = (name: string): unknown => Reflect.get(getCurrent() as object, name);
+    return Object.fromEntries(
+      Object.keys(first).map((name) => [name, forward(first[name], () => read(name))]),
+    );
+  }
   if (typeof first !== 'function') return first;
   return function (this: unknown, ...args: unknown[]): unknown {
     return Reflect.apply(getCurrent() as AnyFunction, this, args);

@@ -9,8 +9,8 @@
  *
  * 1. `load.ts` compiles the modules, which announce their statements through `module-api.ts`.
  * 2. `first-evaluation.ts` runs all statements once, and records the variables that each uses.
- * 3. `lifetimes.ts` finds the statements that set each variable up. It freezes the values that need no set-up again,
- *    such as functions. A call that uses only those pays nothing.
+ * 3. `setups.ts` finds the statements that set each variable up. `lifetimes.ts` freezes the values that need no set-up
+ *    again, such as functions. A call that uses only those pays nothing.
  * 4. Any other variable is computed at its first use, in the call's own `Scope`, with its clock and random numbers.
  *
  * Logs depend on all behaviour in this folder: a change needs a new value of `ReleasedProgram.version`.
@@ -21,6 +21,7 @@ import { findScopeSlot, onFault, type Realm, runInRealm } from '../realm/realm.j
 import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
 import { Planner, Scope } from './scope.js';
+import { assignSetups } from './setups.js';
 import { type Statement, Variable } from './variables.js';
 
 /** The modules of one release in this process. */
@@ -62,7 +63,7 @@ export class Program implements Realm {
     this.firstEvaluation = undefined;
     this.#lasting = new Scope(this.#planners.lasting, this.#borrow, evaluation.values);
     onEvaluated(evaluation.values.values());
-    assignLifetimes(evaluation);
+    assignLifetimes(assignSetups(evaluation), evaluation.traces);
   }
 
   readonly #getValues = () => this.firstEvaluation ?? this.#getScope();

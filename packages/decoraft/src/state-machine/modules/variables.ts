@@ -5,7 +5,7 @@ export type StatementKind =
   /** Declares a function or class that has no state, apart from its properties. */
   | 'function'
   | 'enum'
-  /** Declares values, and calls nothing. */
+  /** Declares values, and neither calls nor assigns anything. */
   | 'literal'
   /** Declares or assigns values, and may call anything. */
   | 'computed'
@@ -33,6 +33,11 @@ export class Statement {
     this.declared = declared;
     this.run = run;
     for (const variable of declared) variable.declaration = this;
+  }
+
+  /** Without a call or an assignment, a statement can neither change a value nor hide state in one. */
+  get hasCalls(): boolean {
+    return this.kind !== 'function' && this.kind !== 'enum' && this.kind !== 'literal';
   }
 }
 
