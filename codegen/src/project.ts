@@ -1,7 +1,8 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname, isAbsolute, join, normalize, resolve } from 'pathe';
-import { Project, ts } from 'ts-morph';
+import { basename, dirname, isAbsolute, join, normalize, relative, resolve } from 'pathe';
+import { escapePath, globSync } from 'tinyglobby';
+import { ts } from 'ts-morph';
 import { RELEASE } from './bundler.js';
 import { APPLICATION_FILE, type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { hasHeader } from './emit/source-text.js';
@@ -321,12 +322,8 @@ function directoriesAbove(path: string): readonly string[] {
 export function findSources({ patterns: given = [], cwd }: GenerateOptions): readonly string[] {
   const patterns = given.length === 0 ? DEFAULT_PATTERNS : given;
   const excluded = given.length === 0 ? ['node_modules', 'dist', 'generated'] : ['node_modules'];
-  const root = escapeGlob(cwd);
-  const globs = [
-    ...patterns.map((pattern) => within(cwd, pattern)),
-    ...excluded.map((name) => `!${root}/**/${name}/**`),
-  ];
-  return glob(globs).filter(
+  const globs = patterns.map((pattern) => toRelativePattern(cwd, pattern));
+  return glob(cwd, globs, excluded).filter(
     (path) => !/\.d\.[cm]?ts$/.test(path) && !RELEASE.test(path) && !isGenerated(path),
   );
 }
@@ -345,9 +342,8 @@ export function findGeneratedPaths(
     ...INDEX_FILE_NAMES,
   ];
   const elsewhere = [...directories].filter((directory) => !`${directory}/`.startsWith(`${cwd}/`));
-  const globs = [cwd, ...elsewhere]
-    .map(escapeGlob)
-    .flatMap((root) => [...names.map((name) => `${root}/**/${name}`), `!${root}/**/node_modules/**`]);
+  const globs = names.map((name) => `**/${name}`);
+  const found = new Set([cwd, ...elsewhere].flatMap((root) => glob(root, globs, ['node_modules'])));
   const outputs = new Set([
     ...directories,
     ...(outDirectory === undefined ? [] : [resolve(cwd, outDirectory)]),
@@ -355,11 +351,13 @@ export function findGeneratedPaths(
   const packages = new Set(
     [cwd, ...outputs].map((directory) => findNearest(`${directory}/file`, 'package.json')),
   );
-  return glob(globs).filter(
-    (path) =>
-      outputs.has(dirname(path)) ||
-      (dirname(path).endsWith('/generated') && packages.has(findNearest(path, 'package.json'))),
-  );
+  return [...found]
+    .toSorted(compareText)
+    .filter(
+      (path) =>
+        outputs.has(dirname(path)) ||
+        (dirname(path).endsWith('/generated') && packages.has(findNearest(path, 'package.json'))),
+    );
 }
 
 /** Returns the directory of the generated files for the sources in a directory. */
@@ -376,22 +374,15 @@ export function isGenerated(path: string): boolean {
   }
 }
 
-/** The file system of ts-morph, used only for globs. */
-const fileSystem = new Project({ skipLoadingLibFiles: true, compilerOptions: {} }).getFileSystem();
-
-function glob(globs: readonly string[]): readonly string[] {
-  return [...new Set(fileSystem.globSync([...globs]))].toSorted(compareText);
+/** The patterns are relative, because the path of a project may have characters of globs: `Program Files (x86)`. */
+function glob(cwd: string, patterns: readonly string[], excluded: readonly string[]): readonly string[] {
+  const ignore = excluded.map((name) => `**/${name}/**`);
+  const paths = globSync(patterns, { cwd, ignore, expandDirectories: false });
+  return paths.map((path) => resolve(cwd, path)).toSorted(compareText);
 }
 
-function within(cwd: string, pattern: string): string {
-  if (pattern.startsWith('!')) return `!${within(cwd, pattern.slice(1))}`;
-  if (!isAbsolute(pattern)) return `${escapeGlob(cwd)}/${normalize(pattern)}`;
-  // The path of a project may have characters of globs, as in `C:/Program Files (x86)`.
-  const absolute = normalize(pattern);
-  return absolute.startsWith(`${cwd}/`) ? escapeGlob(cwd) + absolute.slice(cwd.length) : absolute;
-}
-
-/** Puts each special character into brackets: the file system replaces backslashes by slashes. */
-function escapeGlob(path: string): string {
-  return path.replaceAll(/[()[\]{}*?]/g, '[$&]');
+function toRelativePattern(cwd: string, pattern: string): string {
+  if (pattern.startsWith('!')) return `!${toRelativePattern(cwd, pattern.slice(1))}`;
+  const absolute = resolve(cwd, pattern);
+  return existsSync(absolute) ? escapePath(relative(cwd, absolute)) : relative(cwd, absolute);
 }

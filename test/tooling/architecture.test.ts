@@ -199,6 +199,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@duckdb/node-api': ['cli'],
   '@opentelemetry/api': ['entries'],
   esbuild: ['codegen'],
+  tinyglobby: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],
   'node:http': ['rpc'],

@@ -33,14 +33,16 @@ before(async () => {
 });
 
 void test('the journey passes on this system', async () => {
-  await reader.run(`node --test-reporter=spec ${quote(JOURNEY)} native`);
+  // Each step of the journey has its own time limit.
+  const journey = reader.start(`node --test-reporter=spec ${quote(JOURNEY)} native`);
+  assert.equal(await journey.exited, 0, journey.output);
 });
 
 void test('the journey passes under Wine', async (context) => {
   // Under Wine, Node.js cannot write to a pipe of Linux. The drive letter is in lower case, as VS Code passes it.
   const words = [
     'node',
-    '--test-reporter=spec',
+    '--test-reporter=tap',
     toWindows(JOURNEY),
     toWindows(HOME),
     '<NUL',

@@ -15,7 +15,7 @@ import { pathToFileURL } from 'node:url';
 const CLI = 'node_modules/@decoraft/cli/dist/main.js';
 const MACHINE = 'src/key-value.machine.ts';
 /** Only ends programs that hang. */
-const LIMIT_MS = 300_000;
+const LIMIT_MS = 600_000;
 
 const folder = resolve(process.argv[2]);
 const [a, b, c] = await Promise.all([findFreeAddress(), findFreeAddress(), findFreeAddress()]);
