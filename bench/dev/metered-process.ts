@@ -15,6 +15,7 @@ export class MeteredProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #closed: Promise<unknown>;
   readonly #ticksByPid = new Map<string, number>();
+  readonly #unrelatedPids = new Set<string>();
   /** The output after the last match of {@link waitFor}. */
   #output = '';
 
@@ -57,10 +58,14 @@ export class MeteredProcess {
   }
 
   #sample(): void {
-    for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
+    for (const pid of readdirSync('/proc')
+      .filter((name) => /^\d+$/.test(name))
+      .toSorted((one, other) => Number(one) - Number(other))) {
+      if (this.#unrelatedPids.has(pid)) continue;
       const status = readStatus(pid);
       if (status && (this.#ticksByPid.has(pid) || this.#ticksByPid.has(status.parent)))
         this.#ticksByPid.set(pid, status.ticks);
+      else this.#unrelatedPids.add(pid);
     }
   }
 }
