@@ -15,6 +15,7 @@ import {
   type GenerateOptions,
   getOutputDirectory,
   readImportExtensions,
+  type SourceGroup,
 } from './project.js';
 import { checkBuild, listSenders } from './releases/checks.js';
 import { listDistinct } from './releases/folder.js';
@@ -30,12 +31,13 @@ import {
   type PlanOptions,
 } from './releases/plan.js';
 import { checkCalledServices } from './releases/services.js';
+import type { UserProject } from './user-project.js';
 
 export interface EvolutionOptions extends GenerateOptions {
   /** Absolute paths of the files that were searched for classes. */
   readonly sources: ReadonlySet<string>;
   readonly getDirectory: (model: NamedClass) => string;
-  readonly getTsconfig: (model: NamedClass) => string | undefined;
+  readonly getGroup: (model: NamedClass) => SourceGroup & { readonly project: UserProject };
 }
 
 export interface Evolution {
@@ -52,7 +54,7 @@ export interface Evolution {
 }
 
 export function planEvolution(models: readonly NamedClass[], options: EvolutionOptions): Evolution {
-  const { cwd, getTsconfig, lockPath, repairsMigration = false, resetsLock = false, sources } = options;
+  const { cwd, getGroup, lockPath, repairsMigration = false, resetsLock = false, sources } = options;
   const root = lockPath === undefined ? cwd : dirname(lockPath);
   const current = models.map((model) => toCurrentClass(model, root));
   const { findings, hasConflicts, lock, pairs, unread } = matchWithLock(lockPath, current, sources);
@@ -66,7 +68,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       model,
       previous,
       links: toLinkParts(model.code.links, models),
-      tsconfig: getTsconfig(model),
+      tsconfig: getGroup(model).tsconfig,
     };
   });
   // A lock with conflicts describes no code that has ever run.
@@ -129,7 +131,9 @@ function checkBuilds(builds: readonly Build[], services: readonly LockedClass[],
     const types = { path, text: emitStateTypes(build, path) };
     const source = { path: model.sourcePath, importExtension: getImportExtension(dirname(path)) };
     const losses = checkBuild(build, senders, getImportSpecifier(source, path));
-    findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
+    findings.push(
+      ...(losses.length > 0 ? losses : checkMigrationTypes(build, types, options.getGroup(model).project)),
+    );
     findings.push(...checkNameChanges(model, draft, releases));
     findings.push(...checkCalledServices(build, services));
     if (releases.length > 0) files.push(types);

@@ -134,13 +134,12 @@ function readEvolution(
 ): CurrentClasses {
   const own = splitBySeverity(findings);
   if (own.problems.length > 0) return { ...own, classes: [], builds: [], files: [], orphans: [], sources };
-  const getTsconfig = ({ sourcePath }: ClassModel) =>
-    opened.find((each) => each.sources.includes(sourcePath))?.tsconfig;
+  const getGroup = ({ sourcePath }: ClassModel) => opened.find((each) => each.sources.includes(sourcePath))!;
   const evolution = planEvolution(classes.filter(isNamed), {
     ...options,
     sources,
     getDirectory,
-    getTsconfig,
+    getGroup,
   });
   return { ...evolution, ...splitBySeverity([...findings, ...evolution.findings]), sources };
 }

@@ -120,7 +120,19 @@ export class UserProject {
       const result = this.project.getSourceFile(path)?.refreshFromFileSystemSync();
       if (result !== FileSystemRefreshResult.NoChange) this.#imports.delete(path);
     }
-    // A file that has been added or deleted also changes the imports of files whose text is the same.
+    this.#checkImports();
+  }
+
+  /** Gives a file another text until the next {@link refresh}. Writes nothing to disk. */
+  overwrite(path: string, text: string): void {
+    if (this.project.getSourceFile(path)?.getFullText() === text) return;
+    this.project.createSourceFile(path, text, { overwrite: true });
+    this.#parsed.add(path);
+    this.#checkImports();
+  }
+
+  /** A file that has been added or deleted also changes the imports of files whose text is the same. */
+  #checkImports(): void {
     this.#resolutions = createResolutionCache();
     for (const importer of this.#parsed) {
       const imports = [...(this.#imports.get(importer) ?? [])];

@@ -5,7 +5,7 @@ import { ts } from 'ts-morph';
 import type { LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
 import type { GeneratedFile } from '../project.js';
-import { UserProject } from '../user-project.js';
+import type { UserProject } from '../user-project.js';
 import { hasField } from './migrations.js';
 import type { Build } from './plan.js';
 
@@ -174,18 +174,17 @@ function* checkFormerNames(build: Build, types: string): Iterable<Finding> {
 
 /** Compiles a `migrate()` that is not released yet against its types. Many projects never run the compiler. */
 export function checkMigrationTypes(
-  { code, model, name, releases, tsconfig }: Build,
+  { code, model, name, releases }: Build,
   types: GeneratedFile,
+  user: UserProject,
 ): readonly Finding[] {
   const isReleased = releases.at(-1)?.code.fingerprint['migration'] === code.fingerprint['migration'];
   if (isReleased || !code.migrations?.some(({ by }) => by === 'self')) return [];
   const { position, ranges } = model.evolution.migrate!;
-  const user = new UserProject(tsconfig);
   const { project } = user;
-  project.createSourceFile(types.path, types.text, { overwrite: true });
-  const files = user.open(ranges.map(({ path }) => path));
-  return ranges.flatMap((range, at) => {
-    const file = files[at]!;
+  user.overwrite(types.path, types.text);
+  return ranges.flatMap((range) => {
+    const file = project.getSourceFileOrThrow(range.path);
     return project
       .getProgram()
       .getSemanticDiagnostics(file)
