@@ -226,25 +226,24 @@ interface ReadClasses {
 /** Reads the set-up of all projects first, because it may change the fingerprint of any class. */
 function readProjects(opened: readonly OpenProject[], { cwd }: GenerateOptions): readonly ReadClasses[] {
   const started = opened.map(({ ambient, cache, modules, project, sources }) => {
-    const files = project.open([...ambient, ...sources]).slice(ambient.length);
-    return { cache, files, project, reader: new ClassReader(project, files, modules, cwd) };
+    const all = project.open([...ambient, ...sources]).slice(ambient.length);
+    const errors = all.map((file) => readSyntaxErrors(project.project, file, cwd));
+    const files = all.filter((_, at) => errors[at]!.length === 0);
+    return { cache, errors, files, project, reader: new ClassReader(project, files, modules, cwd) };
   });
   const writers = started.flatMap(({ reader }) => reader.setup.writers);
   const setup = started.map(({ reader }) => reader.setup.describe()).join();
-  return started.map(({ cache, files, project, reader }) => {
+  return started.map(({ cache, errors, files, project, reader }) => {
     cache.startRun(
       files.map(({ compilerNode }) => compilerNode),
       setup,
     );
-    const errors = files.map((file) => readSyntaxErrors(project.project, file, cwd));
-    const classes = files
-      .filter((_, at) => errors[at]!.length === 0)
-      .flatMap((file) =>
-        cache.getClasses(file.compilerNode, {
-          all: () => reader.read(file, writers),
-          purity: (model) => reader.updatePurity(file, model),
-        }),
-      );
+    const classes = files.flatMap((file) =>
+      cache.getClasses(file.compilerNode, {
+        all: () => reader.read(file, writers),
+        purity: (model) => reader.updatePurity(file, model),
+      }),
+    );
     return { classes, syntaxErrors: errors.flat(), inputs: project.inputs().map(({ fileName }) => fileName) };
   });
 }

@@ -94,7 +94,7 @@ const EDITS: readonly (readonly [name: string, expected: string, edit: Edit])[] 
   ['the function that fills it', 'ABC', replace('rates.ts', '2', '3')],
   ['a kept constant', 'ABC', replace('helpers.ts', '', '// decoraft-keep-loaded: it is large\n')],
   ['a syntax error', 'syntax-error', replace('b.machine.ts', '+= 2', '+= ;')],
-  ['its repair', 'B', replace('b.machine.ts', '+= ;', '+= 3')],
+  ['its repair', 'ABC', replace('b.machine.ts', '+= ;', '+= 3')],
   ['a deleted class', 'AB', (workspace) => workspace.remove('c.machine.ts')],
 ];
 
