@@ -5,6 +5,7 @@ import { emitOpenApi, type ServedClass } from './emit/openapi.js';
 import { type Evolution, planEvolution } from './evolution.js';
 import { addLockedSources } from './lock/update.js';
 import type { ClassModel, NamedClass } from './model.js';
+import { ModuleCache } from './modules/cache.js';
 import { type Finding, sortProblems } from './problem.js';
 import {
   DEFAULT_PATTERNS,
@@ -31,11 +32,11 @@ import { emitClass, forOtherPackage, planFiles, readGeneratedFiles } from './wri
 
 /** Generates repeatedly; parses only files that changed since the last run. */
 export interface Generator {
-  /** Reads the files on disk. Writes nothing. */
+  /** Reads the files on disk. Writes nothing but its cache. */
   generate(): GenerateResult;
 }
 
-/** Loads, reads, checks and emits, once. Writes nothing: pass the result to `writeFiles`. */
+/** Loads, reads, checks and emits, once. Writes nothing but its cache: pass the result to `writeFiles`. */
 export function generate(options: GenerateOptions): GenerateResult {
   return createGenerator(options).generate();
 }
@@ -194,13 +195,14 @@ function readAll(opened: readonly OpenProject[], options: GenerateOptions): Read
   const syntaxErrors = reads.flatMap((read) => read.syntaxErrors);
   const getDirectory = ({ sourcePath }: ClassModel): string =>
     getOutputDirectory(dirname(sourcePath), options);
+  const root = options.lockPath === undefined ? options.cwd : dirname(options.lockPath);
   const isEmpty = classes.length === 0 && syntaxErrors.length === 0;
   return {
     reads,
     classes,
     findings: [
       ...syntaxErrors,
-      ...checkClasses(classes, getDirectory),
+      ...checkClasses(classes, getDirectory, new ModuleCache(root)),
       ...(isEmpty ? [createNoMachineFinding(options)] : []),
     ],
     inputs: [

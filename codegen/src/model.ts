@@ -103,6 +103,10 @@ export interface MachineModel extends DecoratedClass {
   readonly effects: readonly EffectModel[];
   /** `decoraft-allow` comments in its file and in functions that it reaches. */
   readonly allowances: readonly AllowanceModel[];
+  /** The uses of packages that its calls reach. Input schemas do not count, because their packages stay loaded. */
+  readonly libraryUses: readonly LibraryUseModel[];
+  /** `decoraft-keep-loaded` comments in all files that it imports. */
+  readonly keepLoaded: readonly KeepLoadedModel[];
 }
 
 export interface WorkflowModel {
@@ -388,10 +392,38 @@ export type ImpurityKind =
   | 'locale'
   | 'proxy'
   | 'shared'
+  | 'captured'
   | 'code';
 
 export interface ImpurityModel extends ReachedModel {
   readonly kind: ImpurityKind;
+}
+
+export interface LibraryUseModel extends ReachedModel {
+  /** Such as `dayjs/plugin/utc`. */
+  readonly specifier: string;
+  /** The absolute path of the file with the import. */
+  readonly importer: string;
+  /** `undefined` for the whole namespace. */
+  readonly exported: string | undefined;
+  readonly call: LibraryCall | undefined;
+  /** Whether it only computes a constant that has the comment `decoraft-keep-loaded`. */
+  readonly isInKeptValue: boolean;
+}
+
+export interface LibraryCall {
+  /** The export and its members that lead to the function, such as `['default', 'uniqueId']`. */
+  readonly names: readonly string[];
+  readonly isNew: boolean;
+  /** Whether the result is a top-level value, as in `const createId = init()`. */
+  readonly isFactory: boolean;
+}
+
+export interface KeepLoadedModel {
+  readonly position: Position;
+  /** Set if the comment keeps a package. */
+  readonly specifier?: string;
+  readonly fault?: 'no-reason' | 'misplaced';
 }
 
 /** An expression reachable from the code of a machine. */

@@ -230,8 +230,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
-  // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
-  'node:child_process': ['cli', 'entries', 'storage'],
+  // Runs `git show` to read released lock files, `npx` to fetch the CLI, `flock`, and the trial of a package.
+  'node:child_process': ['cli', 'codegen', 'entries', 'storage'],
 };
 
 const MAX_CYCLE_FILES = 5;

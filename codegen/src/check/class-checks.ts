@@ -11,8 +11,10 @@ import {
   type MemberModel,
   type NamedMachine,
 } from '../model.js';
+import type { ModuleCache } from '../modules/cache.js';
 import { type Finding, type Position, PROBLEM_CODES } from '../problem.js';
 import { checkDeferredCommands } from './access-checks.js';
+import { checkLibraries } from './library-checks.js';
 import {
   checkMember,
   checkScheduledValues,
@@ -36,10 +38,12 @@ import { checkWorkflows } from './workflow-checks.js';
 export function checkClasses(
   classes: readonly ClassModel[],
   getDirectory: (model: ClassModel) => string,
+  cache: ModuleCache,
 ): readonly Finding[] {
   const findings = [
     ...classes.flatMap(checkClass),
     ...checkDeferredCommands(classes),
+    ...checkLibraries(classes, cache),
     ...checkMisuses(classes),
     ...classes.flatMap(checkNames),
     ...checkWorkflows(classes),
@@ -218,6 +222,8 @@ const ALLOWABLE: ReadonlySet<string> = new Set([
   'query-changes-state',
   'context-outside-command',
   'deferred-command-public',
+  'library-counts',
+  'library-slow',
   'type-unchecked',
   'type-partly-checked',
 ]);

@@ -62,7 +62,7 @@ const EFFECT_MESSAGES: Readonly<Record<EffectModel['kind'], string>> = {
 /**
  * Returns `, reached by KeyValue.set → stamp() (helpers.ts:12)`; empty if the entry contains the expression.
  */
-function describePath(machine: string, { entry, path }: ReachedModel): string {
+export function describePath(machine: string, { entry, path }: ReachedModel): string {
   if (path.length === 0) return '';
   const steps = path.map(({ name, position }) => ` → ${name} (${position.file}:${position.line})`);
   return `, reached by ${machine}.${entry.name}${steps.join('')}`;
@@ -132,9 +132,9 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     remedy: forAllRoles(`${ARGUMENT}, or store it in a field with a command: configuration is state, too.`),
   },
   global: {
-    describe: 'depends on state outside of the machine',
+    describe: 'uses a value outside of the machine that calls change, although no such change lasts',
     remedy: forAllRoles(
-      'Make it a field of the machine: snapshots contain fields only. Constants may stay outside.',
+      'Make it a field of the machine: each call finds the modules as they were after loading. Constants may stay outside.',
     ),
   },
   await: {
@@ -160,9 +160,14 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     remedy: forAllRoles('Use `instanceof Map` or `instanceof Set`, and build texts from the values.'),
   },
   shared: {
-    describe: 'changes, keeps or compares an object that all machines of the process share',
+    describe: 'stores shallow copies of a constant that share their parts, or compares it with the state',
+    remedy: forAllRoles('Copy it deeply, with `structuredClone(…)`. Compare IDs instead of objects.'),
+  },
+  captured: {
+    describe:
+      'uses a value that a mixin or an index keeps between calls, so a change of it would differ between nodes',
     remedy: forAllRoles(
-      'Copy it deeply, with `structuredClone(…)`. Compare IDs instead of objects, and look up keys in a Map.',
+      'Keep state in a field. Declare other values at the top level, and use them inside a function: `(text) => slugify(text)`.',
     ),
   },
   code: {

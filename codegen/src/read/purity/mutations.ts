@@ -1,5 +1,4 @@
 import { ts } from 'ts-morph';
-import type { ModuleVariable } from './summarizer.js';
 import type { References, Symbols } from './symbols.js';
 import {
   findAssignment,
@@ -11,6 +10,7 @@ import {
   isMemberOf,
   isTransparent,
   type Member,
+  type ModuleVariable,
   someThisReference,
   unwrap,
 } from './syntax.js';
@@ -129,8 +129,7 @@ export class MutationFinder {
       return own?.isReturned === true ? { node: call, isAssignable: false, isFresh: false } : undefined;
     }
     if (name === undefined) return undefined;
-    const changes = MUTATING_METHODS.test(name) || isStatefulPattern(member, name, this.#symbols);
-    if (changes && !(isFresh && name === 'next')) return void uses.changes.push(call);
+    if (MUTATING_METHODS.test(name) && !(isFresh && name === 'next')) return void uses.changes.push(call);
     if (CALLBACK_METHODS.has(name))
       for (const argument of call.arguments) this.#followCallback(argument, uses);
     const given = getAccessKind(name);
@@ -241,8 +240,8 @@ function alwaysRunsBefore(earlier: ts.BinaryExpression, later: ts.Node): boolean
 }
 
 /**
- * Finds module variables that change while a node runs. Each node has its own, and neither snapshots nor the
- * log contain them.
+ * Finds module variables that calls change, such as counters and caches. Their author expects the change to last, but
+ * each call starts with the values from after loading.
  */
 export class Variables {
   readonly #symbols: Symbols;
@@ -269,7 +268,7 @@ export class Variables {
     return variable.initializer ? this.#findClosureChanges(variable.initializer) : [];
   }
 
-  /** Changes while a module loads are ignored: they are the same on every node. */
+  /** Changes while a module loads are ignored: each call sees them. */
   #isChangedIn(variable: ModuleVariable, file: ts.SourceFile): boolean {
     const known = this.#known.get(variable) ?? new Map<ts.SourceFile, boolean>();
     this.#known.set(variable, known);
@@ -280,7 +279,8 @@ export class Variables {
         .find(variable, file)
         .some(
           (name) =>
-            getEnclosingCode(name) && this.#changes.find(getReferenceExpression(name), isVariable).length > 0,
+            getEnclosingCode(name) &&
+            this.#changes.find(getReferenceExpression(name), isVariable).some(isMeantToLast),
         );
       known.set(file, isChanged);
     }
@@ -325,6 +325,12 @@ export class Variables {
   }
 }
 
+/** Code that sorts a constant, or rewinds a regular expression, only needs the effect within its own call. */
+function isMeantToLast(change: ts.Node): boolean {
+  if (ts.isCallExpression(change)) return getNameNode(change.expression).getText() !== 'sort';
+  return !ts.isBinaryExpression(change) || getNameNode(change.left).getText() !== 'lastIndex';
+}
+
 /** For a static field, returns the whole expression, `Class.field`. */
 function getReferenceExpression(name: ts.Node): ts.Node {
   const { parent } = name;
@@ -332,7 +338,7 @@ function getReferenceExpression(name: ts.Node): ts.Node {
 }
 
 /** Returns the parameters and variables of a function, without those of nested functions. */
-function getVariables(factory: ts.FunctionLikeDeclaration): readonly ts.NamedDeclaration[] {
+export function getVariables(factory: ts.FunctionLikeDeclaration): readonly ts.NamedDeclaration[] {
   const found: ts.NamedDeclaration[] = [...factory.parameters];
   const visit = (node: ts.Node): void => {
     if (ts.isFunctionLike(node)) return;
@@ -340,7 +346,13 @@ function getVariables(factory: ts.FunctionLikeDeclaration): readonly ts.NamedDec
     ts.forEachChild(node, visit);
   };
   if (factory.body) visit(factory.body);
-  return found;
+  return found.flatMap(listBindings);
+}
+
+function listBindings(declaration: ts.NamedDeclaration): readonly ts.NamedDeclaration[] {
+  const { name } = declaration;
+  if (!name || !('elements' in name)) return [declaration];
+  return [...name.elements].filter(ts.isBindingElement).flatMap(listBindings);
 }
 
 /**
@@ -379,17 +391,3 @@ const MUTATING_FUNCTIONS: ReadonlySet<string> = new Set([
   ...['assign', 'defineProperty', 'defineProperties', 'setPrototypeOf'].map((name) => `Object.${name}`),
   ...['set', 'defineProperty', 'deleteProperty', 'setPrototypeOf'].map((name) => `Reflect.${name}`),
 ]);
-
-/** Whether a method changes a regular expression: with the flags `g` and `y` it continues at `lastIndex`. */
-function isStatefulPattern({ expression }: Member, method: string, symbols: Symbols): boolean {
-  if (method !== 'test' && method !== 'exec') return false;
-  const declaration = symbols.find(unwrap(expression))?.valueDeclaration;
-  const isVariable =
-    declaration && (ts.isVariableDeclaration(declaration) || ts.isPropertyDeclaration(declaration));
-  const initializer = isVariable ? declaration.initializer : undefined;
-  return (
-    initializer !== undefined &&
-    ts.isRegularExpressionLiteral(initializer) &&
-    /\/[a-z]*[gy][a-z]*$/.test(initializer.text)
-  );
-}

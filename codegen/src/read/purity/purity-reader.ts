@@ -6,16 +6,21 @@ import type {
   EntryModel,
   ImpurityModel,
   HopModel,
+  KeepLoadedModel,
+  LibraryUseModel,
 } from '../../model.js';
 import type { UserProject } from '../../user-project.js';
 import { type ClassChain, getMemberName, type PublicMember } from '../class-chain.js';
 import { type LocateNode, locateNodeFrom } from '../positions.js';
+import { CapturedValues } from './captured-values.js';
+import { type Comment, findComments } from './comments.js';
 import { GlobalPaths } from './impure-apis.js';
+import { isComputedOnce, isKeptValue, readKeepLoaded } from './library-uses.js';
 import { MutationFinder, Variables } from './mutations.js';
-import { isCopiedRepeatedly, SharingSearch } from './shared-constants.js';
+import { findSharedConstants } from './shared-constants.js';
 import { Summarizer, type Summary } from './summarizer.js';
 import { DeclaredNames, References, Symbols } from './symbols.js';
-import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isStatic, isType } from './syntax.js';
+import { getPropertyName, hasOwnThis, isMemberOf, isStatic, isType } from './syntax.js';
 import {
   CallGraphTraversal,
   type Classes,
@@ -33,9 +38,17 @@ export interface PurityModel {
   readonly impurities: readonly ImpurityModel[];
   readonly effects: readonly EffectModel[];
   readonly allowances: readonly AllowanceModel[];
+  readonly libraryUses: readonly LibraryUseModel[];
+  readonly keepLoaded: readonly KeepLoadedModel[];
 }
 
-export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
+export const PURE: PurityModel = {
+  impurities: [],
+  effects: [],
+  allowances: [],
+  libraryUses: [],
+  keepLoaded: [],
+};
 
 /** Hooks that Decoraft calls. */
 const HOOKS = ['sessionEnded', 'beforeErasure', 'migrate', '$rebuildIndexes'];
@@ -89,42 +102,53 @@ export class PurityReader {
     const entries = [...getEntries(machine, publicMembers)];
     const traversal = new CallGraphTraversal(machine, options);
     traversal.traverse(entries);
-    const shared = this.#findSharedConstants(traversal, getUncheckedCode(declaration, entries));
     return {
       impurities: [
         ...traversal.found.filter((found) => !needsCommand(found)),
         ...findOutsideOfCommands(machine, traversal, options),
-        ...shared,
+        ...this.#findSharedConstants(traversal),
+        ...this.#findCapturedValues(machine, traversal),
       ].map((found) => this.#createImpurity(found)),
       effects: this.#readEffects(machine, entries, publicMembers, options),
       allowances: readAllowances(declaration.compilerNode, traversal.visitedCode, this.#locate),
+      libraryUses: traversal.visitedCode.flatMap((visited) => this.#readLibraryUses(visited)),
+      keepLoaded: files
+        .flatMap((file) => findComments(file, 'keep-loaded'))
+        .map((comment) => readKeepLoaded(comment, this.#symbols, this.#locate)),
     };
   }
 
-  #findSharedConstants(
-    { found, visitedCode }: CallGraphTraversal,
-    unchecked: ReadonlySet<ts.Node>,
-  ): readonly Found[] {
-    const uses = visitedCode.flatMap((visited) =>
-      this.#summarizer.summarize(visited.code).references.map(({ kind, node }) => ({ kind, node, visited })),
-    );
-    const calls = uses.map(({ node }) => node.parent).filter(ts.isCallExpression);
-    const options = {
-      symbols: this.#symbols,
-      references: this.#references,
-      changes: this.#changes,
-      calls,
-      unchecked,
-    };
-    // The initial value of one constant may use another, which the uses of the first one cover.
-    const searched = uses
-      .filter(({ kind, node }) => kind === 'variable' && getEnclosingCode(node) !== undefined)
-      .filter(({ node }) => !found.some(({ impurity }) => impurity.node === node))
-      .map(({ node, visited }) => ({ node, visited, search: new SharingSearch(node, options) }));
-    const stored = searched.flatMap(({ node, search }) => (search.isStored ? node : []));
-    return searched
-      .filter(({ node, search }) => search.isShared || (search.isStored && isCopiedRepeatedly(node, stored)))
-      .map(({ node, visited }) => ({ visited, impurity: { kind: 'shared', node } }));
+  #findSharedConstants({ visitedCode }: CallGraphTraversal): readonly Found[] {
+    const uses = new Map<ts.Node, VisitedCode>();
+    for (const visited of visitedCode)
+      for (const { kind, node } of this.#summarizer.summarize(visited.code).references)
+        if (kind === 'variable') uses.set(node, visited);
+    return findSharedConstants([...uses.keys()], this.#symbols, this.#references).map((node) => ({
+      visited: uses.get(node)!,
+      impurity: { kind: 'shared', node },
+    }));
+  }
+
+  #findCapturedValues(machine: Classes, { visitedCode }: CallGraphTraversal): readonly Found[] {
+    return new CapturedValues(this.#symbols, this.#references, this.#changes).find(machine).map((node) => {
+      const reached = visitedCode.find(({ code }) => ts.findAncestor(node, (outer) => outer === code));
+      // No method contains the argument of a mixin.
+      const entry = createEntry({ role: 'constructor', name: 'constructor' }, node);
+      const visited = reached ?? { entry, code: node, thisClasses: machine, path: [] };
+      return { visited, impurity: { kind: 'captured', node } };
+    });
+  }
+
+  #readLibraryUses(visited: VisitedCode): readonly LibraryUseModel[] {
+    const { libraryUses } = this.#summarizer.summarize(visited.code);
+    const hops = visited.path.map(({ declaration }) => declaration);
+    if (libraryUses.length === 0 || hops.some((hop) => isComputedOnce(hop, this.#symbols))) return [];
+    const isInKeptValue = hops.some(isKeptValue);
+    return libraryUses.map(({ node, ...use }) => ({
+      ...use,
+      ...this.#describe(node, visited),
+      isInKeptValue,
+    }));
   }
 
   /** Traverses again from the entries that run outside of a command. */
@@ -251,16 +275,6 @@ function isSetUp({ model: { name, role } }: Entry): boolean {
 
 const isInCallback = (node: ts.Node): boolean => ts.findAncestor(node, ts.isArrowFunction) !== undefined;
 
-/** Returns the commands and hooks that write to the fields outside of a transaction. */
-function getUncheckedCode(machine: ClassDeclaration, entries: readonly Entry[]): ReadonlySet<ts.Node> {
-  // Only some of Decoraft's own machines run without rollback.
-  const isDirect = machine.getStaticProperty('$withoutRollback') !== undefined;
-  const unchecked = entries.filter(
-    ({ model: { name, role } }) => isDirect && (role === 'command' || name === 'sessionEnded'),
-  );
-  return new Set(unchecked.map(({ code }) => code));
-}
-
 function getNames(decorator: DecoratorName, publicMembers: readonly PublicMember[]): ReadonlySet<string> {
   const named = publicMembers.filter(({ decorators }) => decorators.some(({ name }) => name === decorator));
   return new Set(named.map(({ node }) => getMemberName(node)));
@@ -308,34 +322,13 @@ function readAllowances(
     else reached.set(file, [code]);
   }
   return [...reached].flatMap(([file, visitedNodes]) =>
-    findComments(file)
+    findComments(file, 'allow')
       .filter(({ at }) => visitedNodes.some((code) => code.getFullStart() <= at && at < code.end))
-      .map((comment) => createAllowance(comment, file, locate)),
+      .map((comment) => createAllowance(comment, locate)),
   );
 }
 
-interface Comment {
-  readonly at: number;
-  /** The text after `decoraft-allow`. */
-  readonly text: string;
-}
-
-const commentsByFile = new WeakMap<ts.SourceFile, readonly Comment[]>();
-
-function findComments(file: ts.SourceFile): readonly Comment[] {
-  const before = commentsByFile.get(file);
-  if (before) return before;
-  const comments: Comment[] = [];
-  for (const match of file.text.matchAll(/\/[/*]+\s*decoraft-allow\b([^\n]*)/g)) {
-    const at = match.index;
-    const text = (match[1] ?? '').replace(/\*\/.*$/, '');
-    if (!isWithinLiteral(file, at)) comments.push({ at, text });
-  }
-  commentsByFile.set(file, comments);
-  return comments;
-}
-
-function createAllowance({ at, text }: Comment, file: ts.SourceFile, locate: LocateNode): AllowanceModel {
+function createAllowance({ at, file, text }: Comment, locate: LocateNode): AllowanceModel {
   const form = ALLOWANCE.exec(text);
   const codes = (form?.[1] ?? '').split(',').map((code) => code.trim());
   return {
@@ -357,19 +350,6 @@ function getAllowedLine(file: ts.SourceFile, at: number): number {
 
 function isComment(line: string): boolean {
   return /^\s*(?:\/\/.*|\/\*.*\*\/\s*)$/.test(line);
-}
-
-function isWithinLiteral(file: ts.SourceFile, at: number): boolean {
-  const find = (node: ts.Node): ts.Node =>
-    ts.forEachChild(node, (child) => (child.getStart() <= at && at < child.end ? find(child) : undefined)) ??
-    node;
-  const deepest = find(file);
-  return (
-    ts.isStringLiteralLike(deepest) ||
-    ts.isTemplateHead(deepest) ||
-    ts.isTemplateMiddleOrTemplateTail(deepest) ||
-    ts.isRegularExpressionLiteral(deepest)
-  );
 }
 
 /** The machine's operations, by name. */

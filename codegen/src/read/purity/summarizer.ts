@@ -9,6 +9,7 @@ import {
   METHOD_NAMES,
   getMethodVerdict,
 } from './impure-apis.js';
+import { findLibraryUse, type LibraryUse } from './library-uses.js';
 import { changesFirstArgument } from './mutations.js';
 import { type DeclaredNames, isAlias, type Symbols } from './symbols.js';
 import {
@@ -26,6 +27,7 @@ import {
   isStatic,
   isType,
   type Member,
+  type ModuleVariable,
   unwrap,
 } from './syntax.js';
 
@@ -36,6 +38,7 @@ import {
 export interface Summary {
   readonly impurities: readonly ImpureExpression[];
   readonly references: readonly CodeReference[];
+  readonly libraryUses: readonly LibraryUse[];
 }
 
 /** An expression that may differ between replicas. */
@@ -57,8 +60,6 @@ export type CodeReference =
   /** A module variable or static field. */
   | { readonly kind: 'variable'; readonly target: ModuleVariable; readonly node: ts.Node };
 
-export type ModuleVariable = ts.VariableDeclaration | ts.PropertyDeclaration;
-
 /** Summarises pieces of code, and caches the results. */
 export class Summarizer {
   readonly #symbols: Symbols;
@@ -77,7 +78,11 @@ export class Summarizer {
     if (!summary) {
       const walker = new CodeWalker(this.#symbols, this.#paths, this.#names);
       walker.enter(code);
-      summary = { impurities: walker.impurities, references: walker.references };
+      summary = {
+        impurities: walker.impurities,
+        references: walker.references,
+        libraryUses: walker.libraryUses,
+      };
       this.#summaries.set(code, summary);
     }
     return summary;
@@ -88,6 +93,7 @@ export class Summarizer {
 class CodeWalker {
   readonly impurities: ImpureExpression[] = [];
   readonly references: CodeReference[] = [];
+  readonly libraryUses: LibraryUse[] = [];
   readonly #symbols: Symbols;
   readonly #paths: GlobalPaths;
   readonly #names: DeclaredNames;
@@ -177,6 +183,8 @@ class CodeWalker {
     if (!isReference(node)) return;
     const path = this.#paths.find(node);
     if (path) return void this.#reportGlobal(path, node);
+    const use = findLibraryUse(node, this.#symbols);
+    if (use) return void this.libraryUses.push(use);
     const symbol = this.#symbols.find(node);
     if (symbol) this.#followSymbol(symbol, node);
   }

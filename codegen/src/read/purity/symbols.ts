@@ -109,6 +109,19 @@ export class Symbols {
     return this.checker.getNonNullableType(this.checker.getTypeAtLocation(node));
   }
 
+  /** Whether the type of a node rules out objects and functions. */
+  isPrimitive(node: ts.Node): boolean {
+    return this.isPrimitiveType(this.getType(node));
+  }
+
+  isPrimitiveType(written: ts.Type): boolean {
+    const type = this.checker.getBaseConstraintOfType(written) ?? written;
+    if (type.isUnion()) return type.types.every((option) => this.isPrimitiveType(option));
+    if (type.isIntersection()) return type.types.some((part) => this.isPrimitiveType(part));
+    const { Any, NonPrimitive, Object, TypeParameter, Unknown } = ts.TypeFlags;
+    return (type.flags & (Any | NonPrimitive | Object | TypeParameter | Unknown)) === 0;
+  }
+
   #isAmbient(declaration: ts.Declaration): boolean {
     const file = declaration.getSourceFile();
     if (this.isLibraryFile(file) || isWithinGlobal(declaration)) return true;
@@ -136,22 +149,22 @@ function getNodeImport(declaration: ts.Declaration): Import | undefined {
       ? (declaration.propertyName ?? declaration.name).text
       : undefined;
   const specifier = findSpecifier(declaration);
-  const module = specifier === undefined ? undefined : getNodeModule(specifier);
+  const module = specifier === undefined ? undefined : getNodeModule(specifier.text);
   return module === undefined ? undefined : { module, name: name === 'default' ? undefined : name };
 }
 
 /** Returns the module specifier of an import or export. */
-function findSpecifier(declaration: ts.Node): string | undefined {
+export function findSpecifier(declaration: ts.Node): ts.StringLiteral | undefined {
   for (let node: ts.Node | undefined = declaration; node && !ts.isSourceFile(node); node = node.parent) {
     if (ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) {
       return node.moduleSpecifier && ts.isStringLiteral(node.moduleSpecifier)
-        ? node.moduleSpecifier.text
+        ? node.moduleSpecifier
         : undefined;
     }
     if (ts.isImportEqualsDeclaration(node)) {
       const { moduleReference } = node;
       const expression = ts.isExternalModuleReference(moduleReference) && moduleReference.expression;
-      return expression && ts.isStringLiteral(expression) ? expression.text : undefined;
+      return expression && ts.isStringLiteral(expression) ? expression : undefined;
     }
   }
   return undefined;

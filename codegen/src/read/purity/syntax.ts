@@ -1,5 +1,6 @@
 import { ts } from 'ts-morph';
-import type { ModuleVariable } from './summarizer.js';
+
+export type ModuleVariable = ts.VariableDeclaration | ts.PropertyDeclaration;
 
 export type Member = ts.PropertyAccessExpression | ts.ElementAccessExpression;
 

@@ -1,5 +1,6 @@
-// expect: impure-shared at line 9
-// expect: impure-shared at line 13
+// expect: impure-shared at line 10
+// expect: impure-shared at line 14
+// expect: impure-shared at line 21
 import { cmd, StateMachine } from 'decoraft';
 
 const DEFAULTS = { title: 'New', members: [] as string[] };
@@ -12,5 +13,13 @@ export class Shared3 extends StateMachine {
   @cmd create(keys: string[]): void {
     for (const key of keys) this.teams.set(key, { ...DEFAULTS });
     for (const key of keys) this.teams.set(key, { ...DEFAULTS, members: [] });
+    for (const key of keys) this.teams.set(key, structuredClone({ ...DEFAULTS }));
+  }
+
+  @cmd found(titles: string[]): void {
+    for (const title of titles) {
+      const team = { ...DEFAULTS, title };
+      this.teams.set(title, team);
+    }
   }
 }

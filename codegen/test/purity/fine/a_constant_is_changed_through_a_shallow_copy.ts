@@ -1,10 +1,3 @@
-// expect: impure-shared at line 13
-// expect: impure-shared at line 22
-// expect: impure-shared at line 27
-// expect: impure-shared at line 41
-// expect: impure-shared at line 45
-// expect: impure-shared at line 50
-// expect: impure-shared at line 58
 import { cmd, StateMachine } from 'decoraft';
 
 const DEFAULTS = { title: 'New', members: [] as string[] };
@@ -44,10 +37,6 @@ export class Shared1 extends StateMachine {
   @cmd rename(title: string): void {
     this.team = DEFAULTS;
     this.team.title = title;
-  }
-
-  @cmd isNew(): boolean {
-    return this.team === DEFAULTS;
   }
 
   private add(name: string): void {

@@ -1,4 +1,3 @@
-// expect: impure-global at line 10
 import { cmd, StateMachine } from 'decoraft';
 
 const NAMES = ['b', 'a'];

@@ -1,4 +1,3 @@
-// expect: impure-global at line 10
 import { cmd, StateMachine } from 'decoraft';
 
 const WORD = /\w+/g;
@@ -7,6 +6,7 @@ export class Global12 extends StateMachine {
   private words = 0;
 
   @cmd read(text: string): void {
+    WORD.lastIndex = 0;
     while (WORD.exec(text)) this.words += 1;
   }
 }
