@@ -46,6 +46,10 @@ export const BENCHMARKS = {
   full: ['writes until the nodes are full', 'npx tsx bench/state/full.ts'],
   hostile: ['an honest client during attacks', 'npx tsx bench/hostile/main.ts'],
   indexes: ['changes of a large index', 'npx tsx bench/state/indexes.ts'],
+  libraries: [
+    'a command with dayjs or Zod',
+    'npm install --prefix bench/libraries --no-package-lock --silent && npx tsx bench/libraries/main.ts',
+  ],
   live: ['10,000 live queries', 'npx tsx bench/live/main.ts'],
   loops: ['released loops, against their sources', 'npx tsx bench/containment/loops.ts'],
   placement: ['groups that spread over nodes', 'npx tsx bench/placement/main.ts'],

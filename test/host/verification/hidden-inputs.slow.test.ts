@@ -16,12 +16,13 @@ const FILES = {
     'export function nextId(): number; export function total(amounts: number[]): number;',
   ),
   'src/wallet.machine.ts': `import { cmd, qry, StateMachine } from 'decoraft';
+// decoraft-keep-loaded: a mistake, because it counts
 import { nextId, total } from 'helpers';
 export class Wallet extends StateMachine {
   private numbers: number[] = [];
   @cmd pay(amounts: number[]): void { this.numbers.push(total(amounts)); }
   @cmd issue(): void { this.numbers.push(nextId()); }
-  @cmd refuse(): void { throw new Error('refused ' + nextId()); }
+  @cmd refuse(): void { throw new Error('refused'); }
   @qry preview(): number { return nextId(); }
   @qry list(): number[] { return this.numbers; }
 }`,
@@ -45,38 +46,24 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-it.each(['preview', 'refuse'] as const)(
-  'a variable of a library that %s() has changed is found',
-  async (method) => {
-    vi.stubEnv('NODE_ENV', 'production');
-    onTestFinished(() => void vi.unstubAllEnvs());
-    const cluster = new VirtualCluster();
-    onTestFinished(() => cluster.close());
-    const peers = { a: cluster.address('a'), b: cluster.address('b') };
-    for (const id of ['a', 'b'] as const) {
-      await cluster.startNode(id, { peers, machines: programs[id].createMachines() });
-      cluster.node(id).replica.reloadCode();
-    }
-    await cluster.leadBy('a');
-    const wallet = programs.a.open(await cluster.connect({}, [peers.a]));
-    await cluster.during(wallet[method]().catch(() => undefined));
-    await cluster.pass(200);
-    // Both nodes have run the refused command. A restart of b would reset the variable in the same way.
-    cluster.node('b').replica.reloadCode();
-    await cluster.during(wallet.issue());
+it('a variable of a kept library that a query has changed is found', async () => {
+  vi.stubEnv('NODE_ENV', 'production');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const cluster = new VirtualCluster();
+  onTestFinished(() => cluster.close());
+  const peers = { a: cluster.address('a'), b: cluster.address('b') };
+  for (const id of ['a', 'b'] as const)
+    await cluster.startNode(id, { peers, machines: programs[id].createMachines() });
+  await cluster.leadBy('a');
+  const wallet = programs.a.open(await cluster.connect({}, [peers.a]));
+  await cluster.during(wallet.preview());
+  await cluster.during(wallet.issue());
 
-    const { verification } = cluster.node('b').groupStatus.node!;
-    await cluster.until('b has recovered', () => verification.divergence?.isResolved);
-    expect(verification.report).toContain('wallet.issue');
-    expect(cluster.node('b').machines.get('wallet')).toMatchObject({ numbers: [2] });
-
-    // The leader has fresh code too, so the next call is equal.
-    const { divergence } = verification;
-    await cluster.during(wallet.issue());
-    await cluster.pass(500);
-    expect(verification.divergence).toBe(divergence);
-  },
-);
+  const { verification } = cluster.node('b').groupStatus.node!;
+  await cluster.until('b has recovered', () => verification.divergence?.isResolved);
+  expect(verification.report).toContain('wallet.issue');
+  expect(cluster.node('b').machines.get('wallet')).toMatchObject({ numbers: [2] });
+});
 
 describe('a payment that an older engine has refused', () => {
   /** Returns the client, after the node has started again with the function that the payment needs. */

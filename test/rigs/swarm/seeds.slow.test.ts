@@ -151,6 +151,10 @@ test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
 );
 
+test.each(seeds(1))('no library remembers a call: seed %i', (seed) =>
+  expectNoViolation(seed, 'libraries durationMs=1500 snapshotEntries=20', 'kill snapshot'),
+);
+
 test.each([0, 1])('a damaged leader is healed: readsDamage=%i', (reads) =>
   expectNoViolation(
     SEED,

@@ -16,6 +16,7 @@ export function blank(item: { text: string }): void;`,
 );
 
 const MACHINE = `import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
+// decoraft-keep-loaded: only such a library can keep an object of the state
 import { blank, clone, remember } from 'tools';
 import isMap from 'lodash/isMap.js';
 

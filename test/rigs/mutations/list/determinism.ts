@@ -52,10 +52,10 @@ export const DETERMINISM: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'a pool of random bytes survives its call',
-    test: 'test/project/realm.slow.test.ts',
-    file: 'packages/decoraft/src/state-machine/realm/pools.ts',
-    find: 'if (this.#undos.size === 0) return;',
-    replace: 'if (this.#undos.size >= 0) return;',
+    name: 'a library stays loaded between calls',
+    test: 'test/project/libraries.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/modules/program.ts',
+    find: "call: new Planner('call', 'input'),",
+    replace: "call: new Planner('call'),",
   },
 ];

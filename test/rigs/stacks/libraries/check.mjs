@@ -1,6 +1,6 @@
 /**
- * Real libraries in commands, on three processes that differ in time zone, locale and version of Node.js. After
- * each kind of trouble, every replica must have exactly the acknowledged results.
+ * Real libraries in commands, queries, indexes and workflows, on three processes that differ in time zone, locale and
+ * version of Node.js. After each kind of trouble, every replica must have exactly the acknowledged results.
  */
 import { connect } from 'decoraft/client';
 import { operationId } from 'decoraft/internal/protocol';
@@ -15,7 +15,10 @@ import { freePeers, until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
 const LIMIT_MS = 120_000;
-const LIBRARIES = 'big.js decimal.js dayjs date-fns luxon lodash zod nanoid uuid';
+const LIBRARIES =
+  '@paralleldrive/cuid2 big.js bson date-fns dayjs decimal.js lodash lodash-es luxon marked nanoid ulid uuid valibot zod';
+const AMOUNT = '99.90';
+const DUE = new Date(Date.UTC(2030, 2, 10, 1));
 const COMPUTERS = [
   { version: 20, env: { TZ: 'America/New_York', LC_ALL: 'de_DE.UTF-8' } },
   { version: 22, env: { TZ: 'Asia/Kathmandu', LC_ALL: 'ar_EG.UTF-8' } },
@@ -30,17 +33,25 @@ const KNOWN = {
   month: 'March 10, 2030',
   tokyo: '2030-03-10T11:30:00.000+09:00',
   ordered: '2030-03-10T02:30:00.000Z',
-  lags: [0, 0, 0],
+  quarter: 1,
+  amount: 99.9,
+  html: '<em>due-soon</em>',
+  merged: 1,
+  hasCents: true,
 };
 const PROGRAM = `import { entities, startNode } from 'decoraft/server';
-import { Invoices } from './generated/operations.js';
-await startNode({ machines: { invoices: entities(Invoices) } });`;
+import { Invoices, Reminder } from './generated/operations.js';
+await startNode({ machines: { invoices: entities(Invoices), reminders: entities(Reminder) } });`;
 
 const reader = await createReader();
 const peers = await freePeers(['a', 'b', 'c']);
 const secret = createSecret();
 const nodes = Object.entries(peers).map(([id, address], at) => ({ id, address, computer: COMPUTERS[at] }));
 const acknowledged = [];
+/** The lines of queries and runs. */
+const otherLines = [];
+/** Each waits from one comparison to the next, and so through the trouble between them. */
+const runs = [];
 const programs = [];
 const clients = [];
 after(() => Promise.all(clients.map((client) => client.close())));
@@ -48,11 +59,15 @@ after(() => Promise.all(clients.map((client) => client.close())));
 void test('the generator releases a machine with the libraries', async () => {
   await reader.run('npm run create -- ../invoices');
   await reader.run('cd ../invoices');
-  await reader.run(`npm install ${LIBRARIES} @types/big.js @types/luxon @types/lodash`);
+  await reader.run(`npm install ${LIBRARIES} @types/big.js @types/luxon @types/lodash @types/lodash-es`);
   await reader.run('rm -rf src decoraft.lock.json .env');
-  reader.save('src/invoices.machine.ts', readFileSync(join(import.meta.dirname, 'invoices.machine.ts.txt')));
+  for (const name of ['samples.ts', 'invoices.machine.ts', 'reminder.machine.ts'])
+    reader.save(`src/${name}`, readFileSync(join(import.meta.dirname, `${name}.txt`)));
   reader.save('src/node.ts', PROGRAM);
-  await reader.run('npx decoraft release');
+  const output = await reader.run('npx decoraft release');
+  for (const slow of ['bson', 'lodash', 'zod'])
+    assert.match(output, new RegExp(`loads ${slow} in each call`));
+  assert.doesNotMatch(output, /library-counts|loads (dayjs|date-fns|nanoid|valibot) /);
 });
 
 void test('three different computers store the same results', async () => {
@@ -107,22 +122,27 @@ void test('a restore in a fourth zone has all results', async () => {
 });
 
 void test('no ID has repeated, and no replica had to be healed', (context) => {
-  const ids = acknowledged.flatMap((line) => JSON.parse(line).ids);
+  const ids = [...acknowledged, ...otherLines].flatMap((line) => JSON.parse(line).ids);
   assert.ok(ids.length > 0);
   assert.equal(new Set(ids).size, ids.length);
   for (const { output } of programs) assert.doesNotMatch(output, /diverge/i);
-  context.diagnostic(`${acknowledged.length} acknowledged results, ${programs.length} processes`);
+  context.diagnostic(
+    `${acknowledged.length} acknowledged results, ${runs.length} runs, ${ids.length} IDs, ${programs.length} processes`,
+  );
 });
 
 /** Adds invoices, with rejected commands in between. Then reads the copy of each node. */
 async function addAndCompare(running) {
   const cluster = await open(running);
-  for (let count = 0; count < 10; count++) {
+  for (let count = 0; count < 4; count++) {
     await assert.rejects(command(cluster, 'reject', 'ada'), { code: 'CommandRejected' });
-    const line = await command(cluster, 'add', 'ada', '99.90', new Date(Date.UTC(2030, 2, 10, 2 * count)));
+    const line = await command(cluster, 'add', 'ada', AMOUNT, new Date(Date.UTC(2030, 2, 10, 6 * count)));
     acknowledged.push(line);
     assert.deepEqual(JSON.parse(line).known, KNOWN);
+    assert.deepEqual(JSON.parse(line).lags, [0, 0, 0]);
   }
+  if (runs.length > 0) await finishRun(cluster, runs.at(-1));
+  runs.push(await startRun(cluster, `run ${runs.length}`));
   await cluster.close();
   for (const node of running) {
     const client = await open([node]);
@@ -133,8 +153,40 @@ async function addAndCompare(running) {
     const { engine, lines } = await until(`node ${node.id} has all results`, readAll, LIMIT_MS);
     assert.ok(engine.startsWith(`v${node.computer.version}.`), `${engine} has answered for node ${node.id}`);
     assert.deepEqual(lines, acknowledged);
+    await checkQueriesAndIndexes(client);
     await client.close();
   }
+}
+
+async function checkQueriesAndIndexes(client) {
+  const line = await query(client, 'preview', 'ada', AMOUNT, DUE);
+  otherLines.push(line);
+  assert.deepEqual(JSON.parse(line).known, KNOWN);
+  const key = JSON.stringify(JSON.parse(line).known);
+  assert.deepEqual(
+    await query(client, 'indexKeys', 'ada'),
+    acknowledged.map(() => key),
+  );
+  const { items } = await query(client, 'byKnown', { limit: 100 });
+  assert.equal(items.filter((item) => item.key === key).length, 1);
+}
+
+async function startRun(cluster, key) {
+  await command(cluster, 'start', key, key, AMOUNT, DUE);
+  const readNote = async () => (await query(cluster, 'read', key)).lines[0];
+  return { key, first: await until(`${key} has stored its line`, readNote, LIMIT_MS) };
+}
+
+async function finishRun(cluster, { first, key }) {
+  await command(cluster, 'pay', key);
+  const lines = await until(
+    `${key} has ended`,
+    async () => (await query(cluster, 'status', key))?.result,
+    LIMIT_MS,
+  );
+  assert.equal(lines[0], first);
+  assert.deepEqual(JSON.parse(first).known, KNOWN);
+  otherLines.push(...lines);
 }
 
 async function start(node, env) {
@@ -179,5 +231,6 @@ function query(client, name, ...args) {
 }
 
 function toCall(name, args) {
-  return { machine: 'invoices', operation: operationId(name), name, args };
+  const machine = ['start', 'pay', 'status'].includes(name) ? 'reminders' : 'invoices';
+  return { machine, operation: operationId(name), name, args };
 }

@@ -16,6 +16,7 @@ import { history } from './history.js';
 import { idempotencyKeys } from './idempotency-keys.js';
 import { imports } from './imports.js';
 import { indexes } from './indexes.js';
+import { libraries } from './libraries.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
 import { linkedRollbacks } from './linked-rollbacks.js';
@@ -83,6 +84,7 @@ export const FEATURES: readonly Feature[] = [
   idempotencyKeys,
   oddValues,
   writingQueries,
+  libraries,
   limits,
   quotas,
   access,
