@@ -2,7 +2,7 @@
  * # Verification
  *
  * The same log should give the same state. But a call may depend on something that is not in the log, such as a
- * variable of a library or the version of Node.js. So every repeated run of a call is compared with its first:
+ * variable of a kept library or the version of Node.js. So every repeated run of a call is compared with its first:
  *
  * 1. **The leader publishes its digest** of the calls so far, wherever it names its applied index: in its entries and
  *    in its messages. An idle leader appends an entry for that purpose.

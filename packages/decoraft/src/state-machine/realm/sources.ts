@@ -84,7 +84,7 @@ interface SeededCall {
 
 /**
  * For a command or a workflow. `Math.random`, `crypto` and `this.context` have separate streams. Otherwise a
- * library that draws a number only at its first use in a process would shift all IDs of that call.
+ * kept library that draws a number only at its first use in a process would shift all IDs of that call.
  */
 export class SeededSources implements Sources {
   readonly now: () => number;
