@@ -309,6 +309,14 @@ it('the index of a table does not keep the library of its constructor', () => {
   expect([call(), call()]).toEqual([1, 1]);
 });
 
+it('lists no globals, whose names differ between versions of Node.js', () => {
+  expect(release('', '[Object.keys(global), Reflect.ownKeys(globalThis), "Map" in self]')()).toEqual([
+    [],
+    [],
+    true,
+  ]);
+});
+
 it('refuses a constant that should be secret', () => {
   expect(() => release('const KEY = crypto.randomUUID();', 'KEY')).toThrow('KEY of src/main.ts');
 });

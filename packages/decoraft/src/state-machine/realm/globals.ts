@@ -49,7 +49,8 @@ export function createGlobals(changes: GlobalChanges): Globals {
   }
 
   const standard = overlay(globalThis, {}, listStandardGlobals());
-  const global = divertChanges(standard, 'globalThis', changes);
+  // cuid2 hashes the names of all globals into its IDs, and each version of Node.js has other names.
+  const global = divertChanges(new Proxy(standard, { ownKeys: () => [] }), 'globalThis', changes);
   const variables: Globals['variables'] = {
     Date: divertMethod(createDateConstructor(), 'now', changes),
     Function: createFunctionConstructor(() => variables),
