@@ -224,6 +224,8 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     effects: [],
     impurities: [],
     allowances: [],
+    libraryUses: [],
+    keepLoaded: [],
     evolution: NO_EVOLUTION,
     code: NO_CODE,
     state: { hooks: new Map(), fields: [], customStorage: [] },

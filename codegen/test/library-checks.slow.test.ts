@@ -26,7 +26,7 @@ function createCheck(files: Record<string, string> = {}) {
   return (head: string, body = '', decorator = '@cmd'): string => {
     workspace.write(
       'shop.machine.ts',
-      `import { cmd, StateMachine } from 'decoraft';\n${head}
+      `import { cmd, StateMachine, table } from 'decoraft';\n${head}
 export class Shop extends StateMachine {\n${decorator} sell(item: string): void {\n${body}\n}\n}`,
     );
     const { problems, warnings } = run(workspace);
@@ -46,6 +46,15 @@ test('a slow package is named once, with the method that reaches it and the ways
   );
   expect(check("import { read } from './tools.js'; const Item = read('a');", 'Item.text;')).toMatch(
     /library-slow .* heavy .* reached by Shop.sell → Item/,
+  );
+});
+
+test('a slow package is named in the index of a table, and in the migration of rows', () => {
+  const members = `private rows = table<string, string, 'text'>({ indexes: { text: (row) => parse(row).text } });
+static migrateRows = { rows: (row: string) => parse(row).text };
+@cmd`;
+  expect(createCheck()("import { parse } from 'heavy';", '', members)).toMatch(
+    /library-slow Shop.rows: .* also in Shop.migrateRows/,
   );
 });
 

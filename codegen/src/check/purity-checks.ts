@@ -164,8 +164,7 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     remedy: forAllRoles('Copy it deeply, with `structuredClone(…)`. Compare IDs instead of objects.'),
   },
   captured: {
-    describe:
-      'uses a value that a mixin or an index keeps between calls, so a change of it would differ between nodes',
+    describe: 'uses a value that a mixin keeps between calls, so a change of it would differ between nodes',
     remedy: forAllRoles(
       'Keep state in a field. Declare other values at the top level, and use them inside a function: `(text) => slugify(text)`.',
     ),

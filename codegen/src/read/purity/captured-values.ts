@@ -1,9 +1,9 @@
 /**
  * Finds values that would outlast a call. A node makes the top-level values again for each call, but it keeps the
- * class of a machine with the variables of its mixins, and an instance with the index functions of its tables.
+ * class of a machine with the arguments and variables of its mixins.
  */
 import { ts } from 'ts-morph';
-import { readIndexes, readProperties } from '../table-reader.js';
+import { readProperties } from '../table-reader.js';
 import { getVariableDeclaration } from './impure-apis.js';
 import { getVariables, type MutationFinder } from './mutations.js';
 import type { References, Symbols } from './symbols.js';
@@ -24,7 +24,7 @@ export class CapturedValues {
   }
 
   find(machine: Classes): readonly ts.Node[] {
-    const kept = machine.flatMap((each) => [...listMixinArguments(each), ...listIndexFunctions(each)]);
+    const kept = machine.flatMap(listMixinArguments);
     return [
       ...machine.flatMap((each) => this.#findInMixin(each)),
       ...kept.filter((node) => this.#isFunction(node) && !this.#isStateless(node)),
@@ -95,13 +95,6 @@ function listMixinArguments({ heritageClauses }: ts.ClassLikeDeclaration): reado
 function listArguments(node: ts.Node): readonly ts.Node[] {
   if (!ts.isCallExpression(node)) return [];
   return node.arguments.flatMap((argument) => [...listValues(argument), ...listArguments(argument)]);
-}
-
-function listIndexFunctions({ members }: ts.ClassLikeDeclaration): readonly ts.Node[] {
-  return members.filter(ts.isPropertyDeclaration).flatMap(({ initializer }) => {
-    const indexes = initializer && ts.isCallExpression(initializer) ? readIndexes(initializer) : undefined;
-    return [...(indexes?.values() ?? [])].flatMap(listValues);
-  });
 }
 
 /** Returns an expression itself, or the values within an object literal or a property. */

@@ -63,7 +63,7 @@ export function isComputedOnce(declaration: ts.Node, symbols: Symbols): boolean 
 }
 
 export function isKeptValue(declaration: ts.Node): boolean {
-  return ts.isVariableDeclaration(declaration) && isKeptLoaded(declaration.parent.parent as ts.Statement);
+  return ts.isVariableDeclaration(declaration) && isKeptLoaded(declaration.parent.parent);
 }
 
 export function readKeepLoaded(comment: Comment, symbols: Symbols, locate: LocateNode): KeepLoadedModel {

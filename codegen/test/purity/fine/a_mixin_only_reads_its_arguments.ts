@@ -17,4 +17,6 @@ function Limited<Parent extends Constructor>(Base: Parent, limits: Limits, clean
   return Limiting;
 }
 
-export class FineMixin extends Limited(StateMachine, { length: 9, banned: [] }, (text) => text.trim()) {}
+const prefix = (length: number) => (text: string) => text.slice(0, length);
+
+export class FineMixin extends Limited(StateMachine, { length: 9, banned: [] }, prefix(3)) {}
