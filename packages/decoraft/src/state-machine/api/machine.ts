@@ -349,7 +349,7 @@ export abstract class StateMachine {
   }
 
   constructor() {
-    if (!substitute || Object.getPrototypeOf(substitute) !== new.target.prototype) return;
+    if (!substitute || Object.getPrototypeOf(substitute) !== new.target.prototype) return this;
     const self = substitute;
     // A time limit may end the rest of the construction without the `finally` of `constructOn`.
     substitute = undefined;
