@@ -23,7 +23,7 @@ const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(
 );
 
 /** Replaces `import.meta`, which is a syntax error in the script of a release. */
-export const IMPORT_META = '$$meta';
+const IMPORT_META = '$$meta';
 const SCRIPT_OPTIONS = {
   define: { 'import.meta': IMPORT_META },
   keepNames: true,

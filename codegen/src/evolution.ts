@@ -93,7 +93,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
   };
 }
 
-/** Has findings only if the folder of releases cannot be used. */
+/** Returns findings only if the folder of releases cannot be used. */
 function planMachines(
   machines: readonly CurrentMachine[],
   planOptions: PlanOptions,

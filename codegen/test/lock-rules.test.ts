@@ -46,7 +46,7 @@ function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
 function getAllChanges(): readonly (readonly Change[])[] {
   const runs = [ROWS.filter(({ isReleased }) => isReleased), ROWS.filter(({ isReleased }) => !isReleased)];
   const changes = runs.flatMap(getChanges);
-  return ROWS.map((row) => changes[runs.flat().indexOf(row)]!);
+  return ROWS.map((row) => changes.at(runs.flat().indexOf(row))!);
 }
 
 let cachedChanges: readonly (readonly Change[])[] | undefined;

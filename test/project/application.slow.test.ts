@@ -5,7 +5,7 @@ import { globSync } from 'tinyglobby';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Project } from './project.js';
 
-/** Has the characters that a template literal or a linter would change. */
+/** Contains the characters that a template literal or a linter would change. */
 const ODD_TEXT = '\\d ~41; é\u00A0🦉 \n';
 
 const LIBRARY = {

@@ -59,7 +59,7 @@ export class ReleaseFolder {
   readonly faults: string[] = [];
   /** Replace manifests with conflicts: two branches have released the same code, on different lines. */
   readonly resolved: NewFile[] = [];
-  /** Of new files: `.ts`, `.mts` or `.cts`. */
+  /** The extension of new files: `.ts`, `.mts` or `.cts`. */
   readonly extension: string;
   readonly #parts = new Map<string, { readonly path: string; readonly stored: Stored | undefined }>();
 
