@@ -340,7 +340,11 @@ export class Unit implements Route {
     }
     // The code chooses among classes at run time, and so perhaps among names.
     const isComputed = !type.getSymbol()?.declarations?.some(ts.isClassLike);
-    if (isComputed) this.#write(receiver);
+    // The first run of the generator cannot follow an import of a generated file.
+    const symbol = checker.getSymbolAtLocation(unwrap(receiver));
+    const isImported = symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0;
+    const isMissing = isImported && checker.isUnknownSymbol(checker.getAliasedSymbol(symbol));
+    if (isComputed && !isMissing) this.#write(receiver);
     const passed = next && !type.getProperty('entities') ? checker.getTypeAtLocation(next) : undefined;
     return passed?.isStringLiteral() ? passed.value : undefined;
   }
