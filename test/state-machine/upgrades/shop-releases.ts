@@ -24,7 +24,7 @@ interface Changes {
   /** The `migrate()` of single machines. */
   readonly migrations?: Partial<Record<Name, () => object>>;
   readonly addsCoupons?: boolean;
-  /** Gives the carts a further field. */
+  /** Adds a field to the carts. */
   readonly addsField?: boolean;
   /** Makes the carts unfit for a split group. */
   readonly addsLink?: boolean;

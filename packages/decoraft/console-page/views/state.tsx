@@ -200,13 +200,13 @@ export function Versions({ cluster, group, service }: ViewProps) {
             ),
           ],
           ['State', 'bare end', renderUpgrade],
+          ['Running', 'number', ({ running }) => (running ? `release ${running}` : '–')],
+          ['Waiting', 'number', ({ waiting }) => (waiting ? `release ${waiting}` : '–')],
           [
             'Machines',
             'number',
             ({ machines }) => <span title={machines.join(', ')}>{machines.length}</span>,
           ],
-          ['Running', 'number', ({ running }) => (running ? `release ${running}` : '–')],
-          ['Waiting', 'number', ({ waiting }) => (waiting ? `release ${waiting}` : '–')],
         ]}
       >
         This group has no machines.

@@ -51,6 +51,13 @@ export const ROLLBACKS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'idle entities keep an old release in the heap',
+    test: 'test/project/unloading.slow.test.ts',
+    file: `${SOURCE}/features/entities/entity-instances.ts`,
+    find: 'store.evictReplaced(limit)',
+    replace: 'store.evictReplaced(0 * limit)',
+  },
+  {
     name: 'a candidate runs its own timer and the retry',
     file: 'packages/decoraft/src/state-machine/features/repair/candidate.ts',
     find: 'args && !isStrayRetry',

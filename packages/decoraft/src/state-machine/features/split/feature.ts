@@ -97,7 +97,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     });
   }
 
-  /** Only the root knows the marks of rollbacks. If one machine has a mark, its whole application copies the root. */
+  /** Only the root creates the marks of rollbacks. If one machine has a mark, its whole application copies the root. */
   #listCopiedApplications(): readonly string[] {
     const { activations } = this.#replica.machines;
     return this.#exchange.root.entities

@@ -127,7 +127,7 @@ export class VersionedMachine {
     return [this.#newest, this.#active, ...this.#others];
   }
 
-  /** Lets go of all classes but the newest and the active one. */
+  /** Drops all classes but the newest and the active one. */
   unload(): void {
     this.#others = [];
     this.#steps.clear();
@@ -182,7 +182,7 @@ export class VersionedMachine {
   }
 
   /**
-   * Gives a class the state of the active one, which stays unchanged. {@link become} or {@link freeState} must follow.
+   * Passes the state to another class. The active one stays unchanged. {@link become} or {@link freeState} must follow.
    *
    * @throws DecoraftError Like {@link takeState}.
    */

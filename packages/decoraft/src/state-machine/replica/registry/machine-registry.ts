@@ -105,7 +105,7 @@ export class MachineRegistry {
     }
   }
 
-  /** Lets go of the releases that are neither the newest nor active. A later use loads them again. */
+  /** Drops the releases that are neither the newest nor active. A later use loads them again. */
   unload(): void {
     for (const machine of this.#machines.values()) {
       if (this.isRemoved(machine.id)) machine.become(machine.newest, undefined);
