@@ -15,7 +15,7 @@ const CLI = '../node_modules/@decoraft/cli/dist/main.js';
 const SETTLE_MS = 3_000;
 
 interface Counts {
-  /** Of each kind. */
+  /** The number of saves for each kind of edit. */
   readonly saves: number;
   readonly deployments: number;
 }

@@ -123,7 +123,7 @@ export class UserProject {
     this.#checkImports();
   }
 
-  /** Gives a file another text until the next {@link refresh}. Writes nothing to disk. */
+  /** Replaces the text of a file until the next {@link refresh}. Writes nothing to disk. */
   overwrite(path: string, text: string): void {
     if (this.project.getSourceFile(path)?.getFullText() === text) return;
     this.project.createSourceFile(path, text, { overwrite: true });

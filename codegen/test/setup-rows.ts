@@ -87,7 +87,7 @@ export const RELEASES: Readonly<Record<string, string>> = {
     const draft = z.object({ title, rank: z.enum(RANKS), text: z.string().max(«1¦2») });
     const short = title.max(«1¦2»);
     const all = { ranks: z.set(z.enum(Object.keys(RANKS))).max(«1¦2») };
-    const day = z.date().min(dates(«1¦2»)).superRefine((value, issues) => { issues.add(dates(value)); });
+    const day = z.date().min(dates.addDays(«1¦2»)).superRefine((value, issues) => { issues.add(dates(value)); });
     const list = (item) => z.array(item.optional()); const titles = list(title.max(«1¦2»));
     const labels = new Set(RANKS.map((rank) => rank + «1¦2»));
     const start = new dates(«1¦2»);

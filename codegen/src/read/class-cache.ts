@@ -14,7 +14,7 @@ import { isEmitted } from './fingerprint/loading.js';
 
 interface Version {
   readonly text: string;
-  /** The text without the code on which no type depends. */
+  /** The text without the bodies from which the compiler infers no type. */
   readonly outline: string;
   /** The paths that its imports lead to. */
   readonly imports: string;

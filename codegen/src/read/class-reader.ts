@@ -70,7 +70,7 @@ export class ClassReader {
    * StateMachine or RpcService, or have decorated members. Skips abstract classes, which are base classes of
    * others.
    *
-   * @param writers Those of the {@link setup} of all projects.
+   * @param writers From the {@link setup} of all projects.
    */
   read(file: SourceFile, writers: readonly Writer[]): readonly ClassModel[] {
     const found: ClassModel[] = [];

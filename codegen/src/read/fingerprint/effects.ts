@@ -8,9 +8,9 @@ import { isErased } from './bindings.js';
 import { findRoot, unwrap } from './syntax.js';
 import type { UnitContext } from './unit.js';
 
-/** The names of functions that change something, whoever declares them. */
+/** The names of functions that change something, in the language or in a library. */
 const CHANGES =
-  /^(?:set|add|assign|clear|config|configure|copyWithin|define|delete|fill|next|pop|push|register|reverse|shift|sort|splice|unshift)(?![a-z])/;
+  /^(?:(?:set|define|delete|register)(?:[A-Z]\w*)?|add|assign|clear|config|configure|copyWithin|fill|next|pop|push|reverse|shift|sort|splice|unshift)$/;
 /** Methods of arrays, maps and strings that only read. */
 const READS =
   /^(?:at|concat|entries|every|filter|find|flat|flatMap|get|has|includes|indexOf|join|keys|map|reduce|slice|some|split|to[A-Z]\w*|trim|values)$/;

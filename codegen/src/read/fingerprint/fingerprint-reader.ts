@@ -84,7 +84,7 @@ export class FingerprintReader {
     this.setup = new Setup(chains.map(listClasses), this.#context);
   }
 
-  /** @param writers Those of the whole application, which may have several projects. */
+  /** @param writers The set-up of the whole application, which may have several projects. */
   read(chain: ClassChain, machine: Machine, writers: readonly Writer[]): CodeModel {
     const { bindings } = this.#context;
     const members = new Members(listClasses(chain), machine);

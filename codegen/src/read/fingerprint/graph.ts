@@ -37,7 +37,7 @@ export function getTarget(node: ts.Node): string {
   return `${node.getSourceFile().fileName} ${name?.getText() ?? 'default'}`;
 }
 
-/** The units of one machine, and the references between them. */
+/** The units of one machine or of the set-up, and the references between them. */
 export class Graph {
   /** The imports that lead to the base classes. */
   readonly bases = { files: new Set<ts.SourceFile>(), packages: new Set<string>() };

@@ -29,6 +29,22 @@ export const BUNDLES: readonly Mutation[] = [
     title: 'code that loads anywhere',
   },
   {
+    name: 'bundles: an index ignores the setup of its library',
+    file: 'codegen/src/read/fingerprint/graph.ts',
+    find: '[EVERYTHING, ...variables, ...libraries]',
+    replace: '[EVERYTHING, ...variables]',
+    test: 'codegen/test/fingerprint.test.ts',
+    title: 'code that loads anywhere',
+  },
+  {
+    name: 'bundles: a save keeps the fingerprint of a class whose helper has changed',
+    file: 'codegen/src/read/class-cache.ts',
+    find: ' || path in model.code.sources',
+    replace: '',
+    test: 'codegen/test/incremental.slow.test.ts',
+    title: 'after each edit',
+  },
+  {
     name: 'bundles: a new query does not start the switch',
     file: 'packages/decoraft/src/host/duties/machine-versions.ts',
     find: 'if (!isAdded || machines.activations.isHeld)',
