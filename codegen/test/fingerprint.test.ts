@@ -45,7 +45,7 @@ function readApplications(sources: readonly string[], options = {}): readonly (r
 }
 
 function readFingerprints(sources: readonly string[], options = {}): readonly Fingerprint[] {
-  return readApplications(sources, options).map(([code]) => code!.fingerprint);
+  return readApplications(sources, options).map((codes) => codes.at(0)!.fingerprint);
 }
 
 const listSides = (edit: string) => ['$1', '$2'].map((side) => edit.replaceAll(/«([^]*?)¦([^]*?)»/g, side));
@@ -66,12 +66,14 @@ test(
     );
     const found = readApplications(rows.flatMap(({ text }) => listSides(text)));
     const getEffect = (before: readonly CodeModel[], after: readonly CodeModel[]): string => {
-      if (before.every(({ queries }, at) => queries === after[at]!.queries)) return 'NEUTRAL';
-      return before[0]!.fingerprint['index byDay'] === after[0]!.fingerprint['index byDay']
+      if (before.every(({ queries }, at) => queries === after.at(at)!.queries)) return 'NEUTRAL';
+      return before.at(0)!.fingerprint['index byDay'] === after.at(0)!.fingerprint['index byDay']
         ? 'RELEASES'
         : 'REBUILDS';
     };
-    const wrong = rows.filter(({ effect }, at) => getEffect(found[2 * at]!, found[2 * at + 1]!) !== effect);
+    const wrong = rows.filter(
+      ({ effect }, at) => getEffect(found.at(2 * at)!, found.at(2 * at + 1)!) !== effect,
+    );
     expect(wrong.map(({ name }) => name)).toEqual([]);
   },
 );

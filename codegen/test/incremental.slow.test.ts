@@ -155,7 +155,7 @@ test('the set-up of a package also reaches a class with other compiler options',
       `import { cmd, StateMachine } from 'decoraft'; import { digits } from 'money';
       digits(${count}); export class D extends StateMachine { @cmd go(): void {} }`,
     );
-    return run(workspace).builds[0]!.code.fingerprint['index byCents'];
+    return run(workspace).builds.at(0)!.code.fingerprint['index byCents'];
   });
   expect(hashes[1]).not.toBe(hashes[0]);
 });
