@@ -9,12 +9,13 @@ import { before, test } from 'node:test';
 import { quote } from '../../../../scripts/workspace.mjs';
 import { createReader } from '../reader.mjs';
 
-/** Has a space, characters of globs, and letters that no single code page of Windows has. */
-const HOME = 'José 山田 (home)';
+/** Contains a space, characters of globs, and a letter outside of ASCII. */
+const HOME = 'José (home)';
 const JOURNEY = join(import.meta.dirname, 'journey.mjs');
 
-const reader = await createReader('docs/stacks/runtimes.md');
+const reader = await createReader('docs/stacks/runtimes.md', { ports: [2101] });
 const tools = resolve(process.env.WINDOWS_TOOLS ?? join(reader.cwd, 'tools'));
+/** The drive letter is in lower case, as VS Code passes it. */
 const toWindows = (path) => `z:${resolve(reader.cwd, path).replaceAll('/', '\\')}`;
 const wine = {
   WINEPREFIX: join(tools, 'wine'),
@@ -23,6 +24,8 @@ const wine = {
   LC_ALL: 'C.UTF-8',
 };
 
+let native;
+
 before(async () => {
   await installTools();
   await reader.run(`node ${quote(join(import.meta.dirname, 'projects.mjs'))} native`);
@@ -30,34 +33,43 @@ before(async () => {
     `mkdir ${quote(HOME)} && tar -cC native --exclude node_modules . | tar -xC ${quote(HOME)}`,
   );
   for (const project of ['app', 'page']) await installForWindows(join(HOME, project));
+  native = reader.start(`node --test-reporter=spec ${quote(JOURNEY)} native`);
+});
+
+void test('a node refuses a path with letters that would crash RocksDB', async () => {
+  const program = `import { mkdirSync } from 'node:fs';
+    mkdirSync('山田');
+    process.chdir('山田');
+    Object.assign(process.env, { DECORAFT_ID: 'a', DECORAFT_PEERS: 'a=127.0.0.1:${reader.port(2101)}' });
+    await import('./src/node.ts');
+    process.exit();`;
+  reader.save(`${HOME}/app/foreign.mjs`, program);
+  await runUnderWine('node_modules/@decoraft/cli/dist/main.js', 'generate');
+  const { output } = await runUnderWine('--import', 'tsx', 'foreign.mjs');
+  assert.match(output, /RocksDB cannot use .* the characters é山田/);
+});
+
+void test('the journey passes under Wine', async () => {
+  const { code, output } = await runUnderWine('--test-reporter=tap', toWindows(JOURNEY), toWindows(HOME));
+  assert.equal(code, 0, output);
+  assert.match(output, /pass [1-9]/);
 });
 
 void test('the journey passes on this system', async () => {
-  // Each step of the journey has its own time limit.
-  const journey = reader.start(`node --test-reporter=spec ${quote(JOURNEY)} native`);
-  assert.equal(await journey.exited, 0, journey.output);
-});
-
-void test('the journey passes under Wine', async (context) => {
-  // Under Wine, Node.js cannot write to a pipe of Linux. The drive letter is in lower case, as VS Code passes it.
-  const words = [
-    'node',
-    '--test-reporter=tap',
-    toWindows(JOURNEY),
-    toWindows(HOME),
-    '<NUL',
-    '>wine.txt',
-    '2>&1',
-  ];
-  const code = await reader.start(`wine cmd /c ${words.map(quote).join(' ')} >/dev/null 2>&1`, wine).exited;
-  assert.equal(code, 0, reader.read('wine.txt'));
-  assert.match(reader.read('wine.txt'), /pass [1-9]/);
-  context.diagnostic(reader.read('wine.txt'));
+  assert.equal(await native.exited, 0, native.output);
 });
 
 void test('both have written the same bytes', async () => {
   await reader.run(`diff -r native/files ${quote(HOME)}/files`);
 });
+
+/** Runs Node.js in the starter. Under Wine, it cannot write to a pipe of Linux. */
+async function runUnderWine(...args) {
+  const line = ['node', ...args, '<NUL', '>wine.txt', '2>&1'].map(quote).join(' ');
+  const code = await reader.start(`cd ${quote(HOME)}/app && wine cmd /c ${line} >/dev/null 2>&1`, wine)
+    .exited;
+  return { code, output: reader.read(`${HOME}/app/wine.txt`) };
+}
 
 async function installTools() {
   const install = 'apt-get update && apt-get install -y --no-install-recommends wine wine64 binutils';

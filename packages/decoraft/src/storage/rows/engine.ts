@@ -1,4 +1,6 @@
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdir, rm } from 'node:fs/promises';
 import { relative, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
@@ -92,8 +94,41 @@ export function toEnginePath(folder: string): string {
   if (path !== undefined && absolute.length <= MAX_WINDOWS_PATH) return path;
   const problem =
     path === undefined ? 'characters outside of ASCII' : `more than ${MAX_WINDOWS_PATH} characters`;
-  const message = `RocksDB cannot use ${absolute} on Windows, because the path has ${problem}; choose a directory such as C:\\data`;
-  throw new DecoraftError('InvalidArgument', message);
+  throw createPathError(absolute, problem);
+}
+
+const PROBING_PROCESS = `
+const [, importer, path] = process.argv;
+require('node:module').createRequire(importer)('${PACKAGE}').RocksDatabase.open(path).close();`;
+
+/** The characters outside of ASCII in each path that has passed its probe. */
+const probedLetters = new Set(['']);
+
+/**
+ * Checks that RocksDB can use an unused folder. On Windows, it crashes if the absolute path has a character that the
+ * code page of the system lacks. Node.js does not report that code page, so another process makes the attempt.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export async function probeEnginePath(folder: string): Promise<void> {
+  if (process.platform !== 'win32') return;
+  const args = ['--eval', PROBING_PROCESS, String(findCallerFile()), toEnginePath(folder)];
+  const letters = resolve(folder).replaceAll(/\p{ASCII}/gu, '');
+  if (probedLetters.has(letters)) return;
+  await mkdir(folder, { recursive: true });
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  const [code] = await once(
+    spawn(process.execPath, args, { env, stdio: 'ignore', windowsHide: true }),
+    'exit',
+  );
+  await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+  if (code !== 0) throw createPathError(resolve(folder), `the characters ${letters}`);
+  probedLetters.add(letters);
+}
+
+function createPathError(path: string, problem: string): DecoraftError {
+  const message = `RocksDB cannot use ${path} on Windows, because the path has ${problem}; choose a directory such as C:\\data`;
+  return new DecoraftError('InvalidArgument', message);
 }
 
 /** npm skips both packages on Node.js 20 unless they are named. Saved, the binary would break other platforms. */

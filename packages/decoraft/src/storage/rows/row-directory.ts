@@ -18,7 +18,7 @@ import { corrupted, ifExists, toStorageError } from '../errors.js';
 import { nodeDisk } from '../node-disk.js';
 import { probeHardLinks } from '../probe.js';
 import type { OpenOptions } from '../storage.js';
-import { loadEngine, toEnginePath } from './engine.js';
+import { loadEngine, probeEnginePath } from './engine.js';
 import { RocksRows } from './rocks-database.js';
 import { isTableFile, readSmallFile, verifyRowFiles } from './row-files.js';
 import { RowFolders, type RowFoldersOptions } from './row-folders.js';
@@ -76,10 +76,10 @@ export class RowDirectory {
   /** See `NodeLog.loadRowEngine`. */
   async loadEngine(): Promise<CreateRowDatabase> {
     if (!this.#usesEngine) return () => new SingleFileDatabase(this);
-    // Refuses an unusable path now, and not at some later snapshot.
-    toEnginePath(this.folders.getPath('snapshot-1000000000'));
     if (this.#options.isNative) await probeHardLinks(this.disk, this.#options.directory);
     const open = await loadEngine();
+    // The name is as long as that of any later snapshot.
+    await probeEnginePath(this.folders.getPath('probe-of-the-engine'));
     return () => new RocksRows(this, open);
   }
 
