@@ -150,28 +150,38 @@ export interface ClassPair {
 }
 
 /**
- * Matches the classes of a lock with those in the sources, in this order: same name and file; same stated name;
- * same name, moved from a deleted file; same file, renamed, if the new class has all commands and events of the old one;
- * moved and renamed, if operations and fields are the same.
+ * Matches the classes of a lock with those in the sources, in this order: same stated name, unless two classes have
+ * only exchanged theirs; same name and file; same name, moved from a deleted file; same file, renamed, if the new class
+ * has all commands and events of the old one; moved and renamed, if operations and fields are the same.
  *
  * @param isGone Whether a file was deleted, or was read by this run.
+ * @param mayMatch Returns false for two classes that are known to be unrelated.
  */
 export function matchClasses(
   before: readonly LockedClass[],
   now: readonly CurrentClass[],
   isGone: (source: string) => boolean,
+  mayMatch: (was: LockedClass, current: CurrentClass) => boolean = () => true,
 ): readonly ClassPair[] {
   const pairs = new Map<CurrentClass, LockedClass>();
   const match = (isSame: (was: LockedClass, current: CurrentClass) => boolean): void => {
     for (const current of now) {
       if (pairs.has(current)) continue;
-      const found = before.find((was) => !isTaken(was) && was.kind === current.kind && isSame(was, current));
+      const found = before.find(
+        (was) => !isTaken(was) && was.kind === current.kind && isSame(was, current) && mayMatch(was, current),
+      );
       if (found) pairs.set(current, found);
     }
   };
   const isTaken = (was: LockedClass): boolean => [...pairs.values()].includes(was);
+  const hasSameData = (was: LockedClass, current: CurrentClass): boolean =>
+    hasSameRegisteredName(was, current) && isGone(was.source);
+  const isRename = (was: LockedClass, current: CurrentClass): boolean =>
+    now.every(({ name }) => name !== was.name) || before.every(({ name }) => name !== current.name);
+  match((was, current) => hasSameData(was, current) && was.name === current.name);
+  match((was, current) => hasSameData(was, current) && isRename(was, current));
   match((was, current) => was.name === current.name && was.source === current.source);
-  match((was, current) => hasSameRegisteredName(was, current) && isGone(was.source));
+  match(hasSameData);
   match((was, current) => was.name === current.name && isGone(was.source));
   match((was, current) => was.source === current.source && hasLastingMembers(was, current));
   match((was, current) => isGone(was.source) && hasSameMembers(was, current));

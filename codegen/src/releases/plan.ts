@@ -25,7 +25,7 @@ import {
   type LockedMigration,
   matchClasses,
 } from '../lock/lock.js';
-import type { NamedClass } from '../model.js';
+import { listNames, type NamedClass } from '../model.js';
 import { findNearest, type GeneratedFile } from '../project.js';
 import { readDraft } from './drafts.js';
 import { listStoredEnums } from './enums.js';
@@ -130,14 +130,27 @@ function assignKeys(machines: readonly CurrentMachine[], folder: ReleaseFolder):
   for (const now of machines) if (now.previous) assign(now, getClassKey(now.previous));
   const added = machines.filter(({ previous }) => !previous);
   if (added.length === 0) return keys;
-  const released = new Set(folder.releases.flatMap(({ descriptions }) => Object.keys(descriptions)));
+  // The newest first, because a class may have taken the name and the file of a deleted one.
+  const released = new Set(
+    folder.releases.toReversed().flatMap(({ descriptions }) => Object.keys(descriptions)),
+  );
   const free = [...released]
     .filter((key) => !taken.has(key))
     .flatMap((key) => folder.listHistory(key).slice(-1));
-  const pairs = matchClasses(free, added, () => true);
+  const deleted = new Set<LockedClass>(
+    free.filter(({ release }) => release.number < folder.releases.at(-1)!.number),
+  );
+  const mayContinue = (was: LockedClass, now: LockedClass): boolean =>
+    !deleted.has(was) || mayShareData(was, now);
+  const pairs = matchClasses(free, added, () => true, mayContinue);
   for (const { before, now } of pairs) if (before && now) assign(now, getClassKey(before));
+  for (const key of released) taken.add(key);
   for (const { before, now } of pairs) if (!before && now) assign(now, now.name);
   return keys;
+}
+
+function mayShareData({ registration: one }: LockedClass, { registration: other }: LockedClass): boolean {
+  return !one || !other || listNames(one).some((name) => listNames(other).includes(name));
 }
 
 function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, options: PlanOptions): Build {

@@ -322,6 +322,44 @@ describe('decoraft release', () => {
     expect(project.ids).toEqual(kept);
   });
 
+  test('follows the stated name when classes take the names of earlier ones', { tags: 'long' }, async () => {
+    const project = new Repository();
+    /** Returns the keys of the classes in the releases. */
+    const release = async (classes: Record<string, string>) => {
+      const sources = Object.entries(classes).map(
+        ([name, stated]) => `export class ${name} extends StateMachine {
+          static readonly entities = '${stated}';
+          private ${stated} = 0;
+          @cmd add(): void { this.${stated} += 1; }
+        }`,
+      );
+      project.write(SOURCE, ["import { cmd, StateMachine } from 'decoraft';", ...sources].join('\n'));
+      await project.commit('release');
+      return Object.keys(classes).map(
+        (name) => /getFacts\('(.+)'/.exec(project.read(`generated/${name.toLowerCase()}.operations.ts`))![1],
+      );
+    };
+    const [tills] = await release({ Till: 'tills' });
+    const [desks, renamed] = await release({ Till: 'desks', Old: 'tills' });
+    expect(renamed).toBe(tills);
+    await release({ Till: 'desks' });
+    const [, safes] = await release({ Till: 'desks', Old: 'safes' });
+    expect([tills, desks]).not.toContain(safes);
+    project.remove('decoraft.lock.json');
+    expect(await release({ Till: 'desks', Old: 'safes' })).toEqual([desks, safes]);
+  });
+
+  test('finds the history of a class without a lock, if a deleted class has had its name', async () => {
+    const project = new Repository().addClass('Wallet');
+    await project.commit('release');
+    project.remove(SOURCE);
+    await project.commit('release');
+    project.remove('wallet.machine.ts');
+    await project.addClass('Till').commit('release');
+    project.remove('decoraft.lock.json');
+    expect((await project.run('release')).output).toContain('Release 3 is up to date');
+  });
+
   test('follows a class that is renamed, and then moved', async () => {
     const project = new Repository();
     await project.commit('release');
