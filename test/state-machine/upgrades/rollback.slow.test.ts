@@ -3,7 +3,7 @@ import { defineOperations, getDefinition } from 'decoraft/internal/state-machine
 import { ClusterAdmin, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MOVES, SplitCluster, STAYS } from '../split/support.js';
-import { defineRelease } from '../../support/releases.js';
+import { defineMigration, defineRelease, joinRelease } from '../../support/releases.js';
 import { call } from '../../rigs/swarm/feature.js';
 import { BadTill, CorrectedTill, MigratedTill, Till, TippedTill } from './tills.js';
 
@@ -70,6 +70,22 @@ it('lets a node with an empty disk join with the previous build', async () => {
   cluster.loseDisk('c');
   await deploy(Till, 'c');
   // The majority now needs c.
+  await cluster.closeNode('b');
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+});
+
+it('is not needed after a failed switch, also for a node with an empty disk', async () => {
+  class FailingTill extends BadTill {
+    override migrate(): never {
+      throw new Error('the till is locked');
+    }
+  }
+  defineMigration(FailingTill, Till);
+  joinRelease('shop', 2, FailingTill);
+  const { cluster, deploy, runAll } = await start(FailingTill);
+  await cluster.closeNode('c');
+  cluster.loseDisk('c');
+  await deploy(Till, 'c');
   await cluster.closeNode('b');
   expect(await runAll('sell')).toEqual([1, 1, 1]);
 });

@@ -246,6 +246,7 @@ export class Upgrades {
       if (result.kind === 'migration-failed') {
         for (const { runnable } of prepared) this.#machines.find(runnable.id)!.freeState(runnable);
         effects.addEffects([result]);
+        this.history.retiredIndex = index;
         return false;
       }
       prepared.push(result);

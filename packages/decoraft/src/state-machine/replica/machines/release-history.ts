@@ -31,7 +31,7 @@ export class ReleaseHistory {
     },
     convertForRestore: (head) => head,
   };
-  /** The last rollback or removal of a machine. The next build may lack the code of the entries before it. */
+  /** The last rollback, failed switch or removal of a machine. The next build may lack the code of the entries up to it. */
   retiredIndex = 0;
   #releases: readonly DeployedRelease[] = [];
 
