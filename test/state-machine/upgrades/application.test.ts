@@ -1,6 +1,12 @@
 /** A group switches all classes of an application at one entry, or none. */
-import { encodeProposal, encodeTimestampedProposal, type RollbackRequest } from 'decoraft/internal/protocol';
-import { getDefinition, planRollback } from 'decoraft/internal/state-machine';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  type RollbackRequest,
+} from 'decoraft/internal/protocol';
+import { defineOperations, getDefinition, planRollback } from 'decoraft/internal/state-machine';
 import { ClusterAdmin } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { call } from '../../rigs/swarm/feature.js';
@@ -89,6 +95,28 @@ describe('a build', () => {
     const loads = releases.map((release) => vi.spyOn(release, 'load'));
     expect(() => start(third, releaseShop(third))).toThrow('the log contains release 4');
     for (const load of loads) expect(load).not.toHaveBeenCalled();
+  });
+
+  it('holds only the last few of the releases that runs have needed', async () => {
+    const shops = [FIRST];
+    while (shops.length < 9) shops.push(releaseShop(shops.at(-1)));
+    const last = shops.at(-1)!;
+    const { pins } = start(last, last).replica;
+    const loaded = shops.slice(0, -1).map(({ classes, release }) => {
+      const { table } = getDefinition(classes.till!);
+      const { fingerprint, id } = table.code!;
+      const stored = getDefinition(last.classes.till!).releases!.find((each) => each.id === id)!;
+      // Like a real release, it does not hold its class.
+      const load = () => defineOperations(class extends classes.till! {}, table, { code: table.code! });
+      const original = { ...stored };
+      onTestFinished(() => void Object.assign(stored, original));
+      Object.assign(stored, { load });
+      const pin = { code: fingerprint['bundle']!, release, releaseId: id };
+      return new WeakRef(pins.load(machineId('till'), 'bundle', pin));
+    });
+    await nextTurn();
+    globalThis.gc!();
+    expect(loaded.flatMap((type, at) => (type.deref() ? at + 1 : []))).toEqual([5, 6, 7, 8]);
   });
 
   it('cannot mix two releases', () => {

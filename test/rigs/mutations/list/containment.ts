@@ -129,7 +129,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   {
     name: 'a stopped call keeps its code',
     file: 'packages/decoraft/src/state-machine/modules/program.ts',
-    find: 'onFault(this.#dropLasting);',
+    find: 'onFault(this.dropLasting);',
     replace: '',
     test: 'test/host/containment/fresh-code.slow.test.ts',
     title: 'after a call is stopped in',

@@ -81,7 +81,8 @@ export class Program implements Realm {
 
   readonly #borrow = (variable: Variable): unknown => {
     const scope = this.#getLasting();
-    onFault(this.#dropLasting);
+    // A fault skips the `finally` blocks with which a library would restore its settings.
+    onFault(this.dropLasting);
     if (scope.has(variable)) return scope.read(variable);
     // Only some replicas need this work, so it must not use the random numbers or the time of the call.
     return withoutTimeLimit(() =>
@@ -89,8 +90,7 @@ export class Program implements Realm {
     );
   };
 
-  /** A fault skips the `finally` blocks with which a library would restore its settings. */
-  readonly #dropLasting = (): void => {
+  readonly dropLasting = (): void => {
     this.#lasting = undefined;
   };
 

@@ -23,6 +23,8 @@ import { createFixedSources, exchangeSources, type Sources } from './sources.js'
 
 export interface Realm {
   readonly globals: Globals;
+  /** Frees the libraries and the other values that outlast a call. Their next use computes them again. */
+  readonly dropLasting: () => void;
 }
 
 /** The place for the top-level values of one call, or of all calls of a run. */

@@ -3,7 +3,13 @@
  * their code, and one evaluation of each release. A release stays text until one of its classes is needed, and is
  * collected when none is referenced any more.
  */
-import { findCallerFile } from '../../../base/index.js';
+import {
+  DecoraftError,
+  findCallerFile,
+  getErrorMessage,
+  hasCode,
+  rethrowFault,
+} from '../../../base/index.js';
 import {
   BUNDLE_PART,
   type ClassCode,
@@ -73,6 +79,12 @@ export class Application {
     };
   }
 
+  /** Whether this build has the release with this ID, but without the class with this key. */
+  lacksClass(id: string, key: string): boolean {
+    const owners = [...this.#releasesByKey].filter(([, releases]) => releases.some((each) => each.id === id));
+    return owners.length > 0 && owners.every(([other]) => other !== key);
+  }
+
   /** Returns the classes of a release or draft. Only calls `read` if those with this name are not in memory. */
   load(name: string, read: () => StoredCode | undefined): Classes | undefined {
     const known = this.#loaded.get(name)?.deref();
@@ -90,7 +102,19 @@ export class Application {
       readPart: (hash) => this.#options.parts[hash]!(),
       require: (specifier) => process.getBuiltinModule(specifier),
     });
-    const loadAll = (): Classes => this.load(`${number}-${id}`, read)!;
+    const loadAll = (): Classes => {
+      try {
+        return this.load(`${number}-${id}`, read)!;
+      } catch (cause) {
+        rethrowFault(cause);
+        if (id === this.#options.id || hasCode(cause, 'SchemaMismatch')) throw cause;
+        // A migration may start at a release that no node has ever been able to run.
+        const problem = `release ${number} of ${this.#options.name} fails while it loads: ${getErrorMessage(cause)}`;
+        const remedy =
+          'if no group has run it or a later one, run `npx decoraft release --discard` with their files';
+        throw new DecoraftError('SchemaMismatch', `${problem}; ${remedy}`, { cause });
+      }
+    };
     for (const key of Object.keys(descriptions)) {
       const releases = this.#releasesByKey.get(key) ?? [];
       releases.push({ id, number, load: () => loadAll().get(key)! });

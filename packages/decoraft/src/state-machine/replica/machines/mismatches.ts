@@ -110,6 +110,18 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
   return new DecoraftError('SchemaMismatch', message, { data: { ...data, missing, code: table.code?.id } });
 }
 
+/** Returns the error of a build that has given a name to an unrelated class. `data.unrunnable` names the machine. */
+export function createOtherClassError(
+  { machine, name, release }: ActivatedOperations,
+  { table }: RegisteredMachine,
+): DecoraftError {
+  const problem = `the log contains release ${release} of machine ${name} with the class ${machine}, but this build registers the new class ${table.machine} under that name`;
+  const remedy =
+    `if you have renamed ${machine}, undo that, discard the releases since with \`npx decoraft release --discard\`, ` +
+    'and rename it without other edits. Otherwise register the new class under another name';
+  return new DecoraftError('SchemaMismatch', `${problem}; ${remedy}`, { data: { unrunnable: name } });
+}
+
 /** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
 export function createUnregisteredError({ name, names, release }: ActivatedOperations): DecoraftError {
   const was = JSON.stringify(names ?? name);

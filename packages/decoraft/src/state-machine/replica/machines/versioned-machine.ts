@@ -13,6 +13,7 @@
  */
 import { DecoraftError, withoutTimeLimit } from '../../../base/index.js';
 import { BUNDLE_PART, type Code, type MachineId, type OperationTable } from '../../../protocol/index.js';
+import { findRealm } from '../../realm/realm.js';
 import { resetMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import {
@@ -28,11 +29,13 @@ import { createStep, takeState } from './migration.js';
 import {
   createMismatch,
   createMissingCodeError,
+  createOtherClassError,
   describeRecovery,
   findLostData,
   findMismatch,
   hasBehaviour,
 } from './mismatches.js';
+import { RecentReleases } from './recent-releases.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { createReleasedInstance, getOriginal, replaceInstance } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
@@ -73,8 +76,7 @@ export class VersionedMachine {
   #others: RegisteredMachine[] = [];
   /** The steps that lead to each class, by their start. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
-  /** The classes that {@link findCode} has returned. `Release.load` only finds them again while they are in the heap. */
-  readonly #pinned = new Set<MachineClass>();
+  readonly #pinned = new RecentReleases();
   #active: RegisteredMachine;
   #newest: RegisteredMachine;
 
@@ -157,6 +159,9 @@ export class VersionedMachine {
       if (lost !== undefined) throw createMismatch(table, lost);
       return runnable;
     }
+    const { membership } = this.#definition;
+    if (table.code && membership?.application.lacksClass(table.code.id, membership.key))
+      throw createOtherClassError(table, this.newest);
     throw createMissingCodeError(table, this.newest);
   }
 
@@ -227,7 +232,7 @@ export class VersionedMachine {
     for (const type of this.#listClasses({ id: releaseId, release })) {
       const fingerprint = getDefinition(type).table.code?.fingerprint ?? {};
       if (fingerprint[BUNDLE_PART] !== code && fingerprint[part] !== code) continue;
-      this.#pinned.add(type);
+      if (releaseId !== this.#active.table.code?.id) this.#pinned.keep(releaseId, type);
       return type;
     }
     return undefined;
@@ -273,11 +278,19 @@ export class VersionedMachine {
     return runnable;
   }
 
+  /** Old data needs two releases for each of its migrations, all at the same time, but hardly any of their libraries. */
+  #shrink(runnable: RegisteredMachine): RegisteredMachine {
+    const realm = findRealm(runnable.instance);
+    if ([this.#active, this.#newest].every(({ instance }) => findRealm(instance) !== realm))
+      realm?.dropLasting();
+    return runnable;
+  }
+
   #loadMigrations(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
     const { version: first = 1 } = start;
     const load = (id: string | undefined, table: Start = target.table): RegisteredMachine => {
       const type = id === undefined ? undefined : this.#findClass(id);
-      if (type) return this.#instantiate(type, table);
+      if (type) return this.#shrink(this.#instantiate(type, table));
       const problem = `machine ${this.name} has data of version ${first}, but this build lacks the release that migrates it`;
       throw new DecoraftError('SchemaMismatch', `${problem}; ${describeRecovery(id ?? 'REF')}`, {
         data: { code: id },

@@ -128,7 +128,8 @@ export class MachineRegistry {
     throw new DecoraftError(
       'InvalidArgument',
       `the machines ${other.name} and ${name} have different releases of ${application}, which switches as a whole; ` +
-        'run `npx decoraft generate`, and check that no two packages or installed versions have that name',
+        'run `npx decoraft generate`, and install only one version of that package. If two projects have that name, ' +
+        'first change `application.name` in the decoraft.lock.json of the newer one',
     );
   }
 
