@@ -1,6 +1,5 @@
 import * as decoraft from 'decoraft';
 import { loadProgram } from 'decoraft/internal/state-machine';
-import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { type CompiledProgram, compileProgram } from '../../codegen/dist/modules/program.js';
 import { type Files, Project } from './project.js';
@@ -10,7 +9,7 @@ export function compile(project: Project, file: string, exportedName: string): C
   return compileProgram({
     root: project.root,
     classes: [{ sourcePath: project.path(file), exportedName }],
-    tsconfig: [project.path('tsconfig.json')].find(existsSync),
+    tsconfig: undefined,
     isBuiltIn: false,
     includesCollections: false,
   });

@@ -2,7 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, relative } from 'pathe';
+import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
 import { getPackageName, isDecoraft, LAYER, listModuleFiles, resolveImports } from '../bundler.js';
+import { findNearest } from '../project.js';
 import { type ModuleCache, readStamps } from './cache.js';
 import {
   compileOwnModule,
@@ -49,7 +51,7 @@ interface External {
 
 export type Target = OwnFile | LibraryEntry | External;
 
-export interface GraphOptions extends Omit<OwnModuleOptions, 'name'> {
+export interface GraphOptions extends Pick<OwnModuleOptions, 'isBuiltIn'> {
   readonly root: string;
   readonly tsconfig: string | undefined;
   readonly includesCollections: boolean;
@@ -74,6 +76,7 @@ export function findExternal(
 export class Graph {
   readonly #options: GraphOptions;
   readonly #byPath = new Map<string, OwnFile | LibraryEntry>();
+  readonly #optionsByTsconfig = new Map<string | undefined, OwnModuleOptions['compilerOptions']>();
   readonly #names = new Set<string>();
   /** The files whose imports are not resolved yet, by their directories. One run of the bundler serves each. */
   readonly #waiting = new Map<string, OwnFile[]>();
@@ -143,9 +146,13 @@ export class Graph {
   }
 
   #addFile(path: string): OwnFile {
-    const { cache, compilerOptions, isBuiltIn, root } = this.#options;
+    const { cache, isBuiltIn, root } = this.#options;
     const text = toModuleText(readText(path), path);
-    const options = { name: toSourceName(path, root), compilerOptions, isBuiltIn };
+    const options = {
+      name: toSourceName(path, root),
+      compilerOptions: this.#getCompilerOptions(path),
+      isBuiltIn,
+    };
     const name = this.#reserve(options.name);
     const module = cache.get(
       name,
@@ -158,6 +165,16 @@ export class Graph {
     return file;
   }
 
+  #getCompilerOptions(path: string): OwnModuleOptions['compilerOptions'] {
+    const tsconfig = this.#options.tsconfig ?? findNearest(path, 'tsconfig.json');
+    const options = this.#optionsByTsconfig.get(tsconfig) ?? readCompilerOptions(tsconfig);
+    this.#optionsByTsconfig.set(tsconfig, options);
+    // The fields of JavaScript are always defined, and its imports always load.
+    return TYPESCRIPT.test(path)
+      ? options
+      : { ...options, useDefineForClassFields: true, verbatimModuleSyntax: true };
+  }
+
   /** Two versions of a package need different names. */
   #reserve(wanted: string): string {
     let name = wanted;
@@ -165,6 +182,16 @@ export class Graph {
     this.#names.add(name);
     return name;
   }
+}
+
+function readCompilerOptions(tsconfig: string | undefined): OwnModuleOptions['compilerOptions'] {
+  const {
+    experimentalDecorators = false,
+    target = ts.ScriptTarget.ES2022,
+    useDefineForClassFields = target >= ts.ScriptTarget.ES2022,
+    verbatimModuleSyntax = false,
+  } = tsconfig === undefined ? {} : getCompilerOptionsFromTsConfig(tsconfig).options;
+  return { experimentalDecorators, useDefineForClassFields, verbatimModuleSyntax };
 }
 
 /** Git may check files out with other line breaks. */

@@ -10,13 +10,11 @@
  * - `script.ts` adds the statements of `guards.ts` and `generators.ts` to both, and maps their lines to the sources.
  */
 import { readFileSync } from 'node:fs';
-import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
 import { findNearest } from '../project.js';
 import { ModuleCache } from './cache.js';
 import { Graph, type OwnFile, type Target } from './graph.js';
 import { compileLibrary, groupEntries } from './libraries.js';
 import { Linker } from './linker.js';
-import type { OwnModuleOptions } from './own-module.js';
 import { addLines, type MappedCode } from './script.js';
 
 export interface ProgramOptions {
@@ -24,6 +22,7 @@ export interface ProgramOptions {
   readonly root: string;
   /** Their files are evaluated in this order. */
   readonly classes: readonly { readonly sourcePath: string; readonly exportedName: string }[];
+  /** Without it, each file has the options of its nearest `tsconfig.json`. */
   readonly tsconfig: string | undefined;
   /** Whether the machines are part of Decoraft, and import its layers by path. */
   readonly isBuiltIn: boolean;
@@ -52,7 +51,6 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
   const options = {
     ...given,
     cache: new ModuleCache(given.root),
-    compilerOptions: readCompilerOptions(given.tsconfig),
     isEsm: paths.some(isEsmFile),
   };
   const files = new Graph(options).read(paths);
@@ -88,16 +86,6 @@ function listInOrder(files: readonly OwnFile[]): readonly Target[] {
     return target.kind === 'own' ? [...[...target.targets.values()].flatMap(visit), target] : [target];
   };
   return files.flatMap(visit);
-}
-
-function readCompilerOptions(tsconfig: string | undefined): OwnModuleOptions['compilerOptions'] {
-  const {
-    experimentalDecorators = false,
-    target = ts.ScriptTarget.ES2022,
-    useDefineForClassFields = target >= ts.ScriptTarget.ES2022,
-    verbatimModuleSyntax = false,
-  } = tsconfig === undefined ? {} : getCompilerOptionsFromTsConfig(tsconfig).options;
-  return { experimentalDecorators, useDefineForClassFields, verbatimModuleSyntax };
 }
 
 function isEsmFile(path: string): boolean {
