@@ -15,7 +15,7 @@ export interface AppClass {
 const HEADER = header('all classes that state their names');
 const CLIENT_RUNTIME = 'decoraft/generated/client';
 
-/** Emits `machines`, and `services` if there are any. */
+/** Emits `machines` and `services`. */
 export function emitAppServer(classes: readonly AppClass[], file: OutputFile): string {
   const imports = new Imports(file, ['machines', 'services']);
   const services = classes.filter(({ registration }) => registration.kind === 'service');
@@ -27,10 +27,7 @@ export function emitAppServer(classes: readonly AppClass[], file: OutputFile): s
     '};',
     '',
   ];
-  const body = [
-    ...emitOption('machines', machines),
-    ...(services.length > 0 ? emitOption('services', services) : []),
-  ];
+  const body = [...emitOption('machines', machines), ...emitOption('services', services)];
   return wrapLines([...HEADER, ...imports.emit(), '', ...body]);
 }
 

@@ -108,8 +108,18 @@ export function removeUnusedParts(folder: ReleaseFolder): readonly string[] {
 }
 
 /** Describes each class that differs from the last release, as in `Till changes command sell`. */
-export function listUnreleased({ builds, folder }: Application): readonly string[] {
-  const last = folder.releases.at(-1);
+export function listUnreleased(application: Application): readonly string[] {
+  const { releases } = application.folder;
+  // After a merge, each branch has a release with the last number, and either may be the deployed one.
+  const last = releases.filter(({ number }) => number === releases.at(-1)!.number);
+  if (last.length === 0) return application.builds.map(({ name }) => `${name} is new`);
+  return [...new Set(last.flatMap((release) => listChangesSince(release, application)))];
+}
+
+function listChangesSince(
+  last: ReleaseFolder['releases'][number],
+  { builds, folder }: Application,
+): readonly string[] {
   const changes = builds.flatMap((build) => {
     const before = build.releases.find(({ release }) => release === last);
     if (!before) return `${build.name} is new`;
@@ -120,10 +130,10 @@ export function listUnreleased({ builds, folder }: Application): readonly string
     );
     return parts.length > 0
       ? `${build.name} changes ${parts.join(', ')}`
-      : `${build.name} has additions, or other types, queries or options`;
+      : `${build.name} has additions, or other names, types, queries or options`;
   });
   const keys = new Set(builds.map(getClassKey));
-  const removed = Object.keys(last?.descriptions ?? {}).filter((key) => !keys.has(key));
+  const removed = Object.keys(last.descriptions).filter((key) => !keys.has(key));
   return [...changes, ...removed.map((key) => `${folder.listHistory(key).at(-1)!.name} is removed`)];
 }
 

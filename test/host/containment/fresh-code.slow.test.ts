@@ -52,6 +52,7 @@ export class Bill extends StateMachine {
   }
   @cmd({ input: [ROUNDED] }) parse(amount: number): number { return amount; }
   @qry readKept(depth: number): number { kept.calculate(depth); return new kept.Money(this.amount).round(); }
+  @qry misspell(): void { (ROWS as any).frist(); }
   @cmd abort(): number { return this.abortQuery(); }
   @qry abortQuery(): number { describe(this.notes); return this.read(0); }
   @qry read(depth: number): number {
@@ -95,6 +96,7 @@ interface Clients {
     read(depth: number): Promise<number>;
     readKept(depth: number): Promise<number>;
     count(): Promise<number[]>;
+    misspell(): Promise<void>;
     abort(): Promise<number>;
     readonly live: { read(depth: number): AsyncIterable<number>; abortQuery(): AsyncIterable<number> };
   };
@@ -205,6 +207,11 @@ describe.each(['plain', 'plain-entities'])('the machine %s', (name) => {
     await expect(cluster.during(mallory.read(TOO_DEEP))).rejects.toMatchObject(STOPPED);
     expect(await cluster.during(ada.read(0))).toBe(24.98);
   });
+});
+
+it('names a top-level value in an error as its source does', async () => {
+  const { clients, cluster } = await start();
+  await expect(cluster.during(clients.getBill('plain', '').misspell())).rejects.toThrow('ROWS.frist is not');
 });
 
 it('continues the runs of an older release with fresh code after one of them was stopped', async () => {

@@ -6,3 +6,7 @@ import { KeyValue } from './key-value.operations.js';
 export const machines = {
   users: (): KeyValue => new KeyValue(),
 };
+
+/** The option `services` of `startNode` and `simulate`. Spread it to add or replace entries. */
+export const services = {
+};

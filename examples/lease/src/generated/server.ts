@@ -6,3 +6,7 @@ import { Leases } from './leases.operations.js';
 export const machines = {
   leases: (): Leases => new Leases(),
 };
+
+/** The option `services` of `startNode` and `simulate`. Spread it to add or replace entries. */
+export const services = {
+};

@@ -6,3 +6,7 @@ import { Results } from './results.operations.js';
 export const machines = {
   results: (): Results => new Results(),
 };
+
+/** The option `services` of `startNode` and `simulate`. Spread it to add or replace entries. */
+export const services = {
+};

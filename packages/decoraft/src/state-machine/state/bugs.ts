@@ -61,11 +61,18 @@ export function reportBug({ key, name, onBug }: BugSource, method: string, throw
   }
 }
 
+/** A release writes `dayjs$$.value` for `dayjs`, which the engine quotes. Corrects the message of such a bug. */
+export function restoreNames(thrown: unknown): void {
+  const error = findBug(thrown);
+  if (typeof error?.message === 'string')
+    Reflect.set(error, 'message', error.message.replaceAll('$$.value', ''));
+}
+
 /** Returns the stack of a bug. No other function reads it. Formatting a stack is slow, so limit the calls. */
 export function readStack({ error }: Bug): string {
-  return toSourceStack(String(error.stack)).replace(error.message, (message) =>
-    message.slice(0, MAX_MESSAGE_LENGTH),
-  );
+  return toSourceStack(String(error.stack))
+    .replaceAll('$$.value', '')
+    .replace(error.message, (message) => message.slice(0, MAX_MESSAGE_LENGTH));
 }
 
 /** Lets the caller of the failed call receive the stack. Only for development. */

@@ -223,7 +223,7 @@ function listConsequences(
   if (isWorkflow(machines.find(active.activated.machine)!.active.table))
     notes.push(
       `Runs that began on release ${active.release} continue with its code, and need a build that has it`,
-      `To move them back too: decoraft runs upgrade ${active.name} --release ${active.release}`,
+      `To move the runs of that release to the active one: decoraft runs upgrade ${active.name} --release ${active.release}`,
     );
   return notes;
 }

@@ -27,7 +27,7 @@ import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver, Invocation } from '../execution/running-command.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
-import { reportBug } from '../../state/bugs.js';
+import { reportBug, restoreNames } from '../../state/bugs.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { PROCESS_SOURCES } from '../../realm/sources.js';
 
@@ -290,6 +290,7 @@ function callMethod(self: StateMachine, name: string, args: readonly unknown[], 
     return forbidContext(where, () => method.apply(self, args as unknown[]));
   } catch (thrown) {
     if (thrown === ABORTED || thrown instanceof UniqueViolation) throw thrown;
+    restoreNames(thrown);
     throw toRejection(thrown, where);
   }
 }
