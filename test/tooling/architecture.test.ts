@@ -228,7 +228,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // These only pass paths to the system, which may be those of network shares.
   'node:path': ['sandbox', 'project', 'storage', 'entries', 'cli/paths.ts'],
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
-  'node:util': ['cli', 'storage'],
+  'node:util': ['cli', 'codegen', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, `flock`, and the trial of a package.
   'node:child_process': ['cli', 'codegen', 'entries', 'storage'],

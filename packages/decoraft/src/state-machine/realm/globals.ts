@@ -94,7 +94,9 @@ function divertMethod<Owner extends object>(owner: Owner, name: string, changes:
   const method: unknown = Reflect.get(owner, name);
   return Object.defineProperty(owner, name, {
     get: () => changes.read(name) ?? method,
-    set: (value) => changes.write(name, value),
+    set(value) {
+      changes.write(name, value);
+    },
   });
 }
 
