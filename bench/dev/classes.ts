@@ -15,8 +15,8 @@ const CLI = '../node_modules/@decoraft/cli/dist/main.js';
 const SETTLE_MS = 3_000;
 
 interface Counts {
-  /** The number of saves for each kind of edit. */
-  readonly saves: number;
+  readonly commandSaves: number;
+  readonly schemaSaves: number;
   readonly deployments: number;
 }
 
@@ -24,6 +24,7 @@ interface Counts {
 export async function measureClasses(clone: string, counts: Counts): Promise<ReadonlyMap<string, number>> {
   const figures = new Map<string, number>();
   const report = (name: string, ...values: readonly number[]): void => {
+    if (values.length === 0) return;
     figures.set(name, median(values));
     const all = values.length > 1 ? ` (${values.map((value) => value.toFixed(1)).join(', ')})` : '';
     console.log(`  ${name}: ${Number(median(values).toFixed(1))}${all}`);
@@ -54,8 +55,8 @@ export async function measureClasses(clone: string, counts: Counts): Promise<Rea
   }
 
   await using dev = await project.startDev();
-  report('s of CPU, save of a command', ...(await project.save(dev, COMMAND_EDIT, counts.saves)));
-  report('s of CPU, save of a shared schema', ...(await project.save(dev, SCHEMA_EDIT, counts.saves)));
+  report('s of CPU, save of a command', ...(await project.save(dev, COMMAND_EDIT, counts.commandSaves)));
+  report('s of CPU, save of a shared schema', ...(await project.save(dev, SCHEMA_EDIT, counts.schemaSaves)));
   return figures;
 }
 

@@ -36,10 +36,10 @@ async function comparePage(): Promise<void> {
 }
 
 async function compareClasses(): Promise<void> {
-  const figures = await measureClasses(ROOT, { saves: rounds, deployments: 10 });
+  const figures = await measureClasses(ROOT, { commandSaves: rounds, schemaSaves: rounds, deployments: 10 });
   if (before === undefined) return;
-  // Each step of an older build may take a minute.
-  const earlier = await measureClasses(before, { saves: 1, deployments: 1 });
+  // Each step of an older build may take a minute, and its node may never switch after the save of a schema.
+  const earlier = await measureClasses(before, { commandSaves: 1, schemaSaves: 0, deployments: 1 });
   console.log('This build, as a share of the build before:');
   for (const [name, value] of earlier) console.log(`  ${name}: ${(figures.get(name)! / value).toFixed(3)}`);
 }
