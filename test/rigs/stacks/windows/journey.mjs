@@ -94,7 +94,8 @@ void test('a node in production locks its directory, and is backed up, dumped an
 });
 
 void test('the React starter passes its tests, releases, builds, and switches to a saved machine', async () => {
-  process.chdir(join(folder, 'page'));
+  // Vitest loads itself twice if the drive letter is in lower case.
+  process.chdir(join(folder, 'page').replace(/^\w:/, (drive) => drive.toUpperCase()));
   assert.match(await npm('test'), /Tests +\d+ passed/);
   await npm('run release');
   await npm('run build');
