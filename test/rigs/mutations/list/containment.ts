@@ -137,7 +137,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   {
     name: 'all calls share one scope',
     file: 'packages/decoraft/src/state-machine/modules/program.ts',
-    find: 'if (!slot) return this.#getLasting();',
+    find: 'if (!slot) return new Scope(this.#planners.outside, this.#borrow);',
     replace: 'if (!slot?.isInput) return this.#getLasting();',
     test: 'test/host/containment/fresh-code.slow.test.ts',
     title: 'if its undo log ends a library',

@@ -38,9 +38,11 @@ export class Program implements Realm {
   readonly #planners = {
     call: new Planner('call', 'input'),
     input: new Planner('call'),
+    /** Decoraft reads static fields outside of any call, where no statement may run. */
+    outside: new Planner(),
     lasting: new Planner('call', 'input', 'kept'),
   };
-  /** Has the values that calls borrow. It also serves code that runs outside of any call. */
+  /** Has the values that calls borrow. */
   #lasting: Scope | undefined;
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */
@@ -70,7 +72,7 @@ export class Program implements Realm {
 
   #getScope(): Scope {
     const slot = findScopeSlot(this);
-    if (!slot) return this.#getLasting();
+    if (!slot) return new Scope(this.#planners.outside, this.#borrow);
     slot.scope ??= new Scope(this.#planners[slot.isInput ? 'input' : 'call'], this.#borrow);
     return slot.scope as Scope;
   }

@@ -240,8 +240,6 @@ class MachineReaders {
   readonly #rowReaders = new Intervals<Entry>();
   /** The machine's fields at the last comparison. Assignments to `this` pass no proxy. */
   #fields: Properties | undefined;
-  /** The instance that the first result has read. */
-  #instance: object | undefined;
 
   add(entry: Entry, { keys: reads, ranges }: ReadSet): void {
     this.entries.add(entry);
@@ -259,15 +257,12 @@ class MachineReaders {
   /** Remembers the fields of a single machine that the first result has seen. */
   noteFields(instance: object): void {
     this.#fields ??= { ...instance };
-    this.#instance ??= instance;
   }
 
   /** Runs a command of a single machine. */
   runCommand<Result>(machine: RegisteredMachine, command: (writes: WriteSet) => Result): Result {
     const { instance } = machine;
     const writes = new WriteSet();
-    // After a reload, the results are still right, but they watch objects that no command writes any more.
-    if (this.#instance && this.#instance !== instance) this.invalidateAll();
     // Fields that the group has not activated yet are reset between commands.
     this.#compareFields(instance);
     try {
@@ -315,10 +310,7 @@ class MachineReaders {
 
   #remove(entry: Entry, reads: ReadSet['keys']): void {
     this.entries.delete(entry);
-    if (this.entries.size === 0) {
-      this.#fields = undefined;
-      this.#instance = undefined;
-    }
+    if (this.entries.size === 0) this.#fields = undefined;
     for (const [target, keys] of reads) {
       const byKey = this.#readers.get(target)!;
       for (const key of keys) {
