@@ -51,6 +51,7 @@ describe('vite build', () => {
       'a.client.ts',
       'a.operations.ts',
       'a.table.ts',
+      'application.release.ts',
       'operations.ts',
     ]);
     expect(text).toMatch(/class AClient extends|AClient = class extends/);

@@ -168,7 +168,7 @@ async function checkQueriesAndIndexes(client) {
     acknowledged.map(() => key),
   );
   const { items } = await query(client, 'byKnown', { limit: 100 });
-  assert.equal(items.filter((item) => item.key === key).length, 1);
+  assert.equal(items.filter(([_cursor, _entity, indexKey]) => indexKey === key).length, 1);
 }
 
 async function startRun(cluster, key) {
