@@ -93,7 +93,7 @@ export function readImports(
 }
 
 export interface SourceLine {
-  /** Absolute. */
+  /** From the directory of the lock. */
   readonly path: string;
   /** Counts from 1. */
   readonly line: number;

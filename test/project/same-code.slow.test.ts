@@ -143,7 +143,7 @@ it('the helper of a new query changes neither earlier entries nor earlier runs',
   expect(await cluster.during(call(after, 'meter').run('add', 1))).toBe(15);
   await cluster.pass(61_000, 500);
   expect(await cluster.during(call(after, 'naps', 'first').read('show'))).toBe(1);
-  await expect(start(old)).rejects.toThrow('(changed: bundle)');
+  await expect(start(old)).rejects.toThrow('(changed: command start)');
 
   project.replace('src/helper.ts', '10', '20');
   expect(await project.decoraft('release')).toContain('Release 3: ');

@@ -5,7 +5,7 @@ import { isKeptLoaded, listBoundNames } from './statements.js';
 
 /** The name of an import that stands for the whole module. */
 export const NAMESPACE = '*';
-/** The same for the result of `require`, which is no namespace for CommonJS code. */
+/** The same for the result of `require`, which is not a namespace for CommonJS code. */
 export const REQUIRED = '=';
 /** The variable of an `export default` without a name. */
 export const DEFAULT_VARIABLE = '$$default';

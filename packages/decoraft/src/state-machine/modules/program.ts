@@ -42,7 +42,7 @@ export class Program implements Realm {
     outside: new Planner(),
     lasting: new Planner('call', 'input', 'kept'),
   };
-  /** Has the values that calls borrow. */
+  /** The values that calls borrow. */
   #lasting: Scope | undefined;
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */
