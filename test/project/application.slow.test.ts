@@ -73,7 +73,8 @@ it('gives all classes one number, and keeps a release in memory only while one o
   const output = runProgram(
     project,
     `${IMPORTS}
-    const collect = () => new Promise((resolve) => setTimeout(resolve)).then(() => gc());
+    // A WeakRef keeps its target until the current task ends.
+    const collect = () => new Promise((resolve) => setImmediate(resolve)).then(() => gc());
     globalThis.held = loadRelease(Part0, 1);
     const sibling = new WeakRef(loadRelease(Part1, 1));
     await collect();

@@ -181,7 +181,7 @@ function findOlderKind(member: string, { draft, releases }: Build): string {
 function findWorkflowRemedy(code: Loss['code'], member: string, build: Build): string | undefined {
   if (!isWorkflow(build)) return undefined;
   if (code === 'field-changed' || code === 'field-dropped')
-    return `Earlier runs still write this field with its old type. Give a changed field a new name, and discard the old one with \`static override readonly dropped = ['${member}'];\`.`;
+    return `Earlier runs still write this field with its old type. Declare a new field for the new type, and discard the old one with \`static override readonly dropped = ['${member}'];\`.`;
   if (code === 'deferred-command-changed' && member === 'start')
     return 'Make `run` accept the old arguments too, or write a new workflow.';
   return undefined;

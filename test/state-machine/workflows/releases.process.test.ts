@@ -136,5 +136,5 @@ it('the generator refuses edits that earlier runs would misread', async () => {
     expect(output).toContain(`awaited-result-changed  ${subject}`);
   for (const subject of ['Fares.count', 'Tree.start', 'Plan.start'])
     expect(output).toContain(`deferred-command-changed  ${subject}`);
-  expect(output).toMatch(/field-changed {2}Fine.stage[^]*Give a changed field a new name/);
+  expect(output).toMatch(/field-changed {2}Fine.stage[^]*Declare a new field for the new type/);
 });
