@@ -448,7 +448,13 @@ describe('the console in Chromium', () => {
     await press('e');
     await see(/got -1\s*$/);
     await press('2');
-    await see(/leases.renew \S+ . \S+ ms 1 1/);
+    // Both nodes have run the command, but only the other node runs this query.
+    await leases.holderOf('printer');
+    await see(/cmd leases.renew \S+ % \S+ ms 1 \S+ \S+ ms . \S+ ms \S+ ms 1/);
+    await see('qry leases.holderOf');
+    await fill('[aria-label=Node]', 'b');
+    await see(/^(?!.*holderOf).*leases.renew/);
+    await press('Escape');
 
     await press('4');
     await fill('main select', 'boards.add');

@@ -20,7 +20,7 @@ import { Sessions, Timers, Versions } from './views/state.js';
 
 const VIEWS = [
   ['Overview', Overview, 'Problems of your application, then the state of the cluster.'],
-  ['Methods', Methods, 'Calls that have run on this node since its start.'],
+  ['Methods', Methods, 'The methods and access rules that take the most time.'],
   ['Log', Log, 'The latest commands and their results, newest first.'],
   ['Call', Call, 'Run a command, or follow a query as it changes.'],
   ['Sessions', Sessions, 'Clients, their subscriptions, and unacknowledged events.'],

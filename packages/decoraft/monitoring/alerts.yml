@@ -82,7 +82,7 @@ groups:
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-disk-is-slow-or-hangs'
 
       - alert: DecoraftSlowCommand
-        expr: histogram_quantile(0.99, rate(decoraft_apply_duration_seconds_bucket[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(decoraft_method_duration_seconds_bucket{kind="cmd"}[5m])) > 0.1
         for: 10m
         labels:
           severity: warning

@@ -52,7 +52,9 @@ describe("a node's port", () => {
       .toContain('disk_free');
     const metrics = parseMetrics(text);
     expect(
-      metrics.get(`decoraft_commands_total{group="main",machine=${JSON.stringify(MACHINE)},method="add"}`),
+      metrics.get(
+        `decoraft_method_runs_total{group="main",machine=${JSON.stringify(MACHINE)},method="add",kind="cmd"}`,
+      ),
     ).toBe(3);
     expect(metrics.get('decoraft_subscriptions{group="main"}')).toBe(1);
     expect(metrics.get('decoraft_request_errors_total{code="Unimplemented"}')).toBeGreaterThan(0);
@@ -221,7 +223,7 @@ describe('metrics', () => {
   it('count every run of a frequent command, and time few of them', () => {
     let readings = 0;
     const clock = Object.assign(new VirtualClock(), { monotonicMs: () => ++readings / 1_000 });
-    const meter = new GroupMeters(clock, noopLogger).getCommand({ name: 'machine' }, 'method');
+    const meter = new GroupMeters(clock, noopLogger).getMethod('cmd', 'machine', 'method');
     for (let run = 0; run < 100_000; run++) {
       meter.started();
       meter.ended(run % 10 === 0);
@@ -237,7 +239,7 @@ describe('metrics', () => {
     const lines: string[] = [];
     const meters = new GroupMeters(clock, { log: (_level, line) => void lines.push(line) });
     const run = (durationMs: number): void => {
-      const meter = meters.getCommand({ name: 'shop' }, 'sell');
+      const meter = meters.getMethod('cmd', 'shop', 'sell');
       meter.started();
       nowMs += durationMs;
       meter.ended(false);

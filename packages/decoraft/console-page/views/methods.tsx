@@ -1,64 +1,134 @@
-import type { MethodRecord, MethodSample } from '../../src/console/records.js';
-import { Badge, Figures, formatNumber, Table } from '../components.js';
+import { useState } from 'preact/hooks';
+import { getNodeName } from '../../src/protocol/index.js';
+import { Badge, type Column, Figures, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
-import { usePoll } from '../hooks.js';
+import { settle, usePoll } from '../hooks.js';
+import {
+  addSample,
+  getKey,
+  type History,
+  listRows,
+  type MethodRow,
+  type Period,
+  sum,
+} from '../method-rows.js';
+import { readFrom } from '../other-nodes.js';
+import { isUp } from './groups.js';
 
-const WINDOW_MS = 60_000;
-/** The rate is the mean of this many samples. */
-const RATE_SAMPLES = 5;
+const POLL_MS = 2_000;
 
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-const getKey = ({ kind, name }: MethodRecord): string => `${kind} ${name}`;
+function formatDuration(durationMs: number | undefined): string {
+  if (durationMs === undefined) return '–';
+  if (durationMs < 1) return `${durationMs.toFixed(3)} ms`;
+  return durationMs < 10_000 ? `${formatNumber(durationMs)} ms` : `${formatNumber(durationMs / 1_000)} s`;
+}
 
-/** Covers the calls since `first` or, if there were none, all calls. */
-function formatP99({ buckets }: MethodRecord, first?: MethodRecord): string {
-  const recent = buckets.map(({ count }, at) => count - (first?.buckets[at]?.count ?? 0));
-  const counts = recent.at(-1) ? recent : buckets.map(({ count }) => count);
-  const total = counts.at(-1);
+function formatP99({ buckets }: MethodRow): string {
+  const total = buckets.at(-1)?.count;
   if (!total) return '–';
-  const at = counts.findIndex((count) => count >= 0.99 * total);
-  const isAbove = at === counts.length - 1;
+  const at = buckets.findIndex(({ count }) => count >= 0.99 * total);
+  const isAbove = at === buckets.length - 1;
   return `${isAbove ? '>' : '≤'} ${formatNumber(buckets[isAbove ? at - 1 : at]?.boundMs)} ms`;
 }
 
-function toRow(method: MethodRecord, samples: readonly MethodSample[]) {
-  const past = samples.map(({ methods }) =>
-    methods.find(({ kind, name }) => name === method.name && kind === method.kind),
-  );
-  const rates = samples.slice(1).map(({ atMs }, at) => {
-    const calls = (past[at + 1]?.count ?? 0) - (past[at]?.count ?? 0);
-    return Math.max(0, (1_000 * calls) / (atMs - samples[at]!.atMs));
-  });
-  const latest = rates.slice(-RATE_SAMPLES);
-  return {
-    ...method,
-    rates,
-    rate: latest.length > 0 ? sum(latest) / latest.length : undefined,
-    p99: formatP99(method, past[0]),
-  };
-}
-
-function Sparkline({ rates }: { rates: readonly number[] }) {
+function Sparkline({ rates }: Pick<MethodRow, 'rates'>) {
   const max = Math.max(1, ...rates);
-  const bars = rates.toReversed().map((rate, age) => `M${119 - 2 * age} 20v${(-19 * rate) / max}`);
+  const bars = rates.map((rate, age) => `M${59 - 2 * age} 20v${(-19 * rate) / max}`);
   return (
-    <svg class="sparkline" width="120" height="20" aria-hidden>
+    <svg class="sparkline" width="60" height="20" aria-hidden>
       <path d={bars.join('')} />
     </svg>
   );
 }
 
-export function Methods({ group, service }: ViewProps) {
-  const source = usePoll<readonly MethodSample[]>(async (previous = []) => {
-    const sample = await service.sample(group.name);
-    // The time of a restarted node begins at 0.
-    const isSameRun = previous.every(({ atMs }) => atMs < sample.atMs);
-    return [...previous.filter(({ atMs }) => isSameRun && atMs > sample.atMs - WINDOW_MS), sample];
-  });
-  const { value: samples = [] } = source;
-  const rows = samples.at(-1)?.methods.map((method) => toRow(method, samples));
-  const getRate = (wanted: string) =>
-    samples[1] && rows && sum(rows.map(({ kind, rate = 0 }) => (kind === wanted ? rate : 0)));
+function Sharing({ results, viewers }: NonNullable<MethodRow['live']>) {
+  if (viewers === 1 || results === 0) return <>–</>;
+  if (results >= viewers) return <Badge>not shared</Badge>;
+  return <Badge tone="good">{formatNumber(viewers / results)} viewers per result</Badge>;
+}
+
+const METHOD: Column<MethodRow> = [
+  'Method',
+  'full',
+  ({ kind, name }) => (
+    <>
+      <Badge>
+        <code>{kind}</code>
+      </Badge>{' '}
+      <code title={name}>
+        <b>{name}</b>
+      </code>
+    </>
+  ),
+];
+const RUNS: Column<MethodRow> = ['Runs', 'number tight stacked', ({ count }) => formatNumber(count)];
+const RATE: Column<MethodRow> = ['Runs/s', 'number tight stacked', ({ rate }) => formatNumber(rate)];
+
+const COLUMNS: readonly Column<MethodRow>[] = [
+  METHOD,
+  [
+    'Share',
+    'number tight stacked',
+    ({ share }) => (share === undefined ? '–' : <b>{formatNumber(100 * share)} %</b>),
+  ],
+  ['Total', 'number tight stacked', ({ totalMs }) => formatDuration(totalMs)],
+  RUNS,
+  RATE,
+  ['Trend', 'tight optional', ({ rates }) => <Sparkline rates={rates} />],
+  ['Mean', 'number tight stacked', ({ meanMs }) => formatDuration(meanMs)],
+  ['p99', 'number tight stacked', formatP99],
+  ['Max', 'number tight stacked', ({ maxMs }) => formatDuration(maxMs)],
+  [
+    'Errors',
+    'number tight stacked',
+    ({ failures }) => <span class={failures ? 'bad' : 'muted'}>{formatNumber(failures)}</span>,
+  ],
+];
+
+const LIVE_COLUMNS: readonly Column<MethodRow>[] = [
+  METHOD,
+  ['Sharing', 'large bare', ({ live }) => <Sharing {...live!} />],
+  ['Viewers', 'number tight stacked', ({ live }) => formatNumber(live?.viewers)],
+  ['Results', 'number tight stacked', ({ live }) => formatNumber(live?.results)],
+  RUNS,
+  RATE,
+];
+
+/** Polls the members of the group. The result has those that respond, by their names. */
+function useHistories(props: ViewProps) {
+  const { group, node } = props;
+  const names = group.members.filter(isUp).map(({ id }) => getNodeName(id));
+  const readAll = async (previous: ReadonlyMap<string, History> | undefined) => {
+    const histories = new Map<string, History>();
+    const read = async (name: string): Promise<void> => {
+      const { service } = name === getNodeName(node.id) ? props : readFrom(props, name);
+      histories.set(name, addSample(previous?.get(name) ?? [], await service.sample(group.name)));
+    };
+    await Promise.all(names.map((name) => settle(read(name))));
+    return histories;
+  };
+  return usePoll<ReadonlyMap<string, History>>(readAll, [names.join()], POLL_MS);
+}
+
+export function Methods(props: ViewProps) {
+  const { group } = props;
+  const [selected, setSelected] = useState('');
+  const [period, setPeriod] = useState<Period>('since start');
+  const source = useHistories(props);
+  const { value: histories } = source;
+  const names = [...new Set(group.members.map(({ id }) => getNodeName(id)))];
+  const shown = names.includes(selected) ? [selected] : names;
+  const missing = shown.filter((name) => histories && !histories.has(name));
+  const rows =
+    histories &&
+    listRows(
+      shown.map((name) => histories.get(name) ?? []),
+      period,
+    );
+  const liveRows = rows?.filter(({ live }) => live) ?? [];
+  const hasRates = shown.some((name) => histories?.get(name)?.[1]);
+  const getRate = (wanted: MethodRow['kind']) =>
+    rows && hasRates ? sum(rows.map(({ kind, rate = 0 }) => (kind === wanted ? rate : 0))) : undefined;
   return (
     <>
       <Figures
@@ -69,38 +139,32 @@ export function Methods({ group, service }: ViewProps) {
           Errors: rows && sum(rows.map(({ failures = 0 }) => failures)),
         }}
       />
-      <Table
-        source={source}
-        rows={rows?.filter(({ count }) => count > 0)}
-        getKey={getKey}
-        columns={[
-          [
-            'Method',
-            'full',
-            ({ kind, name }) => (
-              <>
-                <Badge>
-                  <code>{kind}</code>
-                </Badge>{' '}
-                <code>
-                  <b>{name}</b>
-                </code>
-              </>
-            ),
-          ],
-          ['Last minute', 'medium optional', ({ rates }) => <Sparkline rates={rates} />],
-          ['Calls/s', 'number stacked', ({ rate }) => formatNumber(rate)],
-          ['p99', 'number stacked', ({ p99 }) => p99],
-          ['Calls', 'number medium stacked', ({ count }) => formatNumber(count)],
-          [
-            'Errors',
-            'number stacked',
-            ({ failures }) => <span class={failures ? 'bad' : 'muted'}>{formatNumber(failures)}</span>,
-          ],
-        ]}
-      >
-        No method has run on this node yet. <a href={`#call/${group.name}`}>Call one</a>.
+      <div class="toolbar rows">
+        <select aria-label="Node" onChange={(event) => setSelected(event.currentTarget.value)}>
+          <option value="">All nodes</option>
+          {names.map((name) => (
+            <option key={name} value={name}>
+              Node {name}
+            </option>
+          ))}
+        </select>
+        <select aria-label="Period" onChange={(event) => setPeriod(event.currentTarget.value as Period)}>
+          <option value="since start">Since the start</option>
+          <option value="last minute">Last minute</option>
+        </select>
+      </div>
+      {missing.length > 0 && (
+        <p class="bad">The figures lack the nodes that do not respond: {missing.join(', ')}.</p>
+      )}
+      <Table source={source} rows={rows} getKey={getKey} columns={COLUMNS} class="methods">
+        No method has run in this period. <a href={`#call/${group.name}`}>Call one</a>.
       </Table>
+      {liveRows.length > 0 && (
+        <>
+          <h2>Live queries</h2>
+          <Table rows={liveRows} getKey={getKey} columns={LIVE_COLUMNS} />
+        </>
+      )}
     </>
   );
 }

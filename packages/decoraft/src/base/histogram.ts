@@ -5,6 +5,7 @@ const BOUNDS_MS = [0.1, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500,
 export class DurationHistogram {
   readonly #counts = new Float64Array(BOUNDS_MS.length);
   #sumMs = 0;
+  #maxMs = 0;
 
   /** @param weight The number of durations that this one stands for, if only samples are measured. */
   record(durationMs: number, weight = 1): void {
@@ -12,6 +13,7 @@ export class DurationHistogram {
     while (durationMs > (BOUNDS_MS[at] ?? Infinity)) at++;
     this.#counts[at] = (this.#counts[at] ?? 0) + weight;
     this.#sumMs += durationMs * weight;
+    if (durationMs > this.#maxMs) this.#maxMs = durationMs;
   }
 
   get count(): number {
@@ -20,6 +22,10 @@ export class DurationHistogram {
 
   get sumMs(): number {
     return this.#sumMs;
+  }
+
+  get maxMs(): number {
+    return this.#maxMs;
   }
 
   /** The number of durations up to each bound. The last bound is infinite. */

@@ -128,23 +128,18 @@ export class ConsoleService extends RpcService {
   @rpc sample(group: string): MethodSample {
     const { meters, ports, replica } = this.#getGroup(group);
     const methods: MethodRecord[] = [];
-    for (const machine of replica.machines.registered()) {
-      for (const { kind, name } of machine.operations.values()) {
-        if (kind === 'sub') continue;
-        const meter = (kind === 'cmd' ? meters.commands : meters.queries).get(machine.name)?.get(name);
-        const { count = 0, duration, failures = 0 } = meter ?? {};
-        methods.push({
-          name: `${machine.name}.${name}`,
-          kind,
-          count,
-          failures,
-          buckets: duration?.buckets ?? [],
-        });
-      }
+    const machines = new Set(Array.from(replica.machines.registered(), ({ name }) => name));
+    for (const { count, duration, failures, kind, machine, method } of meters.listMethods()) {
+      if (!machines.has(machine)) continue;
+      const name = `${machine}.${method}`;
+      const { buckets, maxMs, sumMs: totalMs } = duration;
+      methods.push({ name, kind, count, failures, totalMs, maxMs, buckets });
     }
-    for (const [path, { buckets, count }] of this.#options.server.statistics().durations) {
+    for (const [path, duration] of this.#options.server.statistics().durations) {
       if (path.startsWith('decoraft.')) continue;
-      methods.push({ name: path.replace('/', '.'), kind: 'rpc', count, failures: undefined, buckets });
+      const name = path.replace('/', '.');
+      const { buckets, count, maxMs, sumMs: totalMs } = duration;
+      methods.push({ name, kind: 'rpc', count, failures: undefined, totalMs, maxMs, buckets });
     }
     return { atMs: ports.clock.monotonicMs(), methods };
   }

@@ -55,10 +55,15 @@ export interface MethodSample {
 
 export interface MethodRecord {
   readonly name: string;
-  readonly kind: 'cmd' | 'qry' | 'rpc';
+  readonly kind: 'cmd' | 'qry' | 'live' | 'rule' | 'rpc';
   readonly count: number;
   /** Not counted per method for services. */
   readonly failures: number | undefined;
+  /** For a service, the durations include the time in which the method awaits something. */
+  readonly totalMs: number;
+  readonly maxMs: number;
+  /** For a live query: its viewers now, and the number of distinct results that serve them. */
+  readonly live?: { readonly viewers: number; readonly results: number } | undefined;
   /** See `DurationHistogram.buckets`. */
   readonly buckets: readonly { readonly boundMs: number; readonly count: number }[];
 }

@@ -48,8 +48,9 @@ type MessageRecord = { id: number; kind: "message" | "timer"; sender: string; co
   undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined }
 type MessageSelection = { state: "failed" | "waiting"; from?: number; to?: number; command?: string;
   key?: string }
-type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; failures: number | undefined;
-  buckets: { boundMs: number; count: number }[] }
+type MethodRecord = { name: string; kind: "cmd" | "qry" | "live" | "rule" | "rpc"; count: number;
+  failures: number | undefined; totalMs: number; maxMs: number; live?: { viewers: number; results: number } |
+  undefined; buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }
 type NodeRecord = { id: string; groups: GroupRecord[]; placesGroups?: boolean }
 type ReportedCall = { session?: number | undefined; args: string; timeMs: number; index?: number | undefined;

@@ -1,5 +1,5 @@
 import { callGuard, type Clock, DurationHistogram, type Logger } from '../../base/index.js';
-import { type Bug, type CommandObserver, readStack } from '../../state-machine/index.js';
+import { type Bug, type CommandObserver, readStack, type RunKind } from '../../state-machine/index.js';
 
 /** Reading the clock twice costs a noticeable part of a small command, so frequent commands are sampled. */
 const MAX_TIMED_PER_SECOND = 1_000;
@@ -12,10 +12,13 @@ const SLOW_WINDOW = 100;
 /** The time between two lines in the log about the bugs of one method. */
 const BUG_LOG_INTERVAL_MS = 10_000;
 
-type MeteredMachine = { readonly name: string };
+type MethodName = Pick<MethodMeter, 'kind' | 'machine' | 'method'>;
 
-/** Counts and times the runs of one command or query method. */
-export class CommandMeter implements CommandObserver {
+/** Counts and times the runs of one method or access rule, with the calls that they make through `ref`. */
+export class MethodMeter implements CommandObserver {
+  readonly kind: RunKind;
+  readonly machine: string;
+  readonly method: string;
   readonly duration = new DurationHistogram();
   count = 0;
   failures = 0;
@@ -29,7 +32,10 @@ export class CommandMeter implements CommandObserver {
   #onSlow: ((durationMs: number) => void) | undefined;
 
   /** @param onSlow Called at most once, see {@link SLOW_WINDOW}. Must not throw. */
-  constructor(clock: Clock, onSlow?: (durationMs: number) => void) {
+  constructor({ kind, machine, method }: MethodName, clock: Clock, onSlow?: (durationMs: number) => void) {
+    this.kind = kind;
+    this.machine = machine;
+    this.method = method;
     this.#clock = clock;
     this.#onSlow = onSlow;
   }
@@ -71,9 +77,6 @@ interface BugMeter extends Pick<Bug, 'machine' | 'method'> {
 
 /** Counters and durations of one group on this node since its start. Never part of the replicated state. */
 export class GroupMeters {
-  /** By machine and method. */
-  readonly commands = new Map<string, Map<string, CommandMeter>>();
-  readonly queries = new Map<string, Map<string, CommandMeter>>();
   /** By `machine.method`. */
   readonly bugs = new Map<string, BugMeter>();
   /** From proposing an entry on the leader to applying it. */
@@ -91,6 +94,8 @@ export class GroupMeters {
   lastBackupMs: number | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  /** By machine. All names come from the code, so no caller can add a meter for each key or user. */
+  readonly #methods = new Map<string, MethodMeter[]>();
   #leaderTerm: number | undefined;
 
   constructor(clock: Clock, logger: Logger) {
@@ -98,17 +103,14 @@ export class GroupMeters {
     this.#logger = logger;
   }
 
-  getCommand({ name }: MeteredMachine, method: string): CommandMeter {
-    return this.#getMeter(this.commands, name, method, (durationMs) =>
-      this.#logger.log(
-        'warn',
-        `${name}.${method} blocked this node for ${Math.ceil(durationMs)} ms; split it into smaller commands`,
-      ),
-    );
+  getMethod(kind: RunKind, machine: string, method: string): MethodMeter {
+    const known = this.#methods.get(machine)?.find((meter) => meter.kind === kind && meter.method === method);
+    return known ?? this.#addMethod({ kind, machine, method });
   }
 
-  getQuery({ name }: MeteredMachine, method: string): CommandMeter {
-    return this.#getMeter(this.queries, name, method);
+  /** Returns the meters of the methods and rules that have run. */
+  listMethods(): readonly MethodMeter[] {
+    return [...this.#methods.values()].flat().filter(({ count }) => count > 0);
   }
 
   /** Counts a bug, and logs its stack. The rate is limited per method, so that a frequent bug hides no other. */
@@ -129,16 +131,15 @@ export class GroupMeters {
     this.#logger.log('warn', `${where} has a bug`, fields);
   }
 
-  #getMeter(
-    machines: GroupMeters['commands'],
-    machine: string,
-    method: string,
-    onSlow?: (durationMs: number) => void,
-  ): CommandMeter {
-    let methods = machines.get(machine);
-    if (!methods) machines.set(machine, (methods = new Map()));
-    let meter = methods.get(method);
-    if (!meter) methods.set(method, (meter = new CommandMeter(this.#clock, onSlow)));
+  #addMethod(name: MethodName): MethodMeter {
+    const { kind, machine, method } = name;
+    const warn = (durationMs: number): void =>
+      this.#logger.log(
+        'warn',
+        `${machine}.${method} blocked this node for ${Math.ceil(durationMs)} ms; split it into smaller commands`,
+      );
+    const meter = new MethodMeter(name, this.#clock, kind === 'cmd' ? warn : undefined);
+    this.#methods.set(machine, [...(this.#methods.get(machine) ?? []), meter]);
     return meter;
   }
 

@@ -279,8 +279,7 @@ function createState(
   replica.erasures.onApplied = () => history.clear();
   const state: LocalState = { replica, history, group: new GroupState(new MemberDirectory(), replica) };
   const { dispatcher, machines } = replica;
-  dispatcher.observers.cmd = (machine, method) => meters.getCommand(machine, method);
-  dispatcher.observers.qry = (machine, method) => meters.getQuery(machine, method);
+  dispatcher.findObserver = (kind, machine, method) => meters.getMethod(kind, machine.name, method);
   // Clients query a group's machines and configuration through these two.
   const members = () => listMembers(state.group.members, state.group.configuration);
   machines.registerBuiltIn(MASTER_NAME, new Master(() => machines.registered()));

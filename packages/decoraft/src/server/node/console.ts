@@ -4,6 +4,7 @@ import { connect } from '../../client/index.js';
 import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
 import { createUnreachableError } from '../../host/index.js';
 import { PLACEMENT_NAME } from '../../placement/index.js';
+import { getNodeName } from '../../protocol/index.js';
 import { isLoopback } from '../../rpc/index.js';
 import {
   createToken,
@@ -73,7 +74,7 @@ export function addConsole(
     placesGroups: raft.machines.has(PLACEMENT_NAME),
     groups: () => Array.from(groups.values(), ({ groupStatus }) => groupStatus),
     async callNode(id, name, method, args) {
-      const { address } = raft.members.find((member) => member.id === id) ?? {};
+      const { address } = raft.members.find((member) => getNodeName(member.id) === getNodeName(id)) ?? {};
       if (!address) throw new DecoraftError('NotFound', `no node has the id ${JSON.stringify(id)}`);
       const cluster = await connect([address], {
         transport: server.dialAsNode(raft.id),

@@ -300,8 +300,7 @@ export class NodePlacement implements PlacementHost {
 
   #takeSample({ meters, ports }: GroupStatus): Sample {
     let commands = 0;
-    for (const methods of meters.commands.values())
-      for (const { count } of methods.values()) commands += count;
+    for (const { count, kind } of meters.listMethods()) if (kind === 'cmd') commands += count;
     return { atMs: ports.clock.monotonicMs(), commands };
   }
 

@@ -65,7 +65,7 @@ export class EntityAccess implements Feature, Guard {
   }
 
   check(request: AccessRequest, rules: RuleRunner): void {
-    const refusal = rules.principal && findRefusal(request, rules);
+    const refusal = rules.principal && findRefusal(request, rules, this.#core.dispatcher.findObserver);
     if (!refusal) return;
     const message = `${JSON.stringify(getActor(rules.principal))} may not ${describe(request)}: ${refusal.reason}`;
     throw refusal.isUndeclared
@@ -135,7 +135,10 @@ export class EntityAccess implements Feature, Guard {
   #isRefused(entity: RegisteredMachine, method: Method, principal: Principal): boolean {
     const root = { machine: entity, isLogged: true, principal };
     const request = { machine: entity, key: entity.key, method };
-    return this.#core.queries.withRules(root, (rules) => findRefusal(request, rules)) !== undefined;
+    const { dispatcher, queries } = this.#core;
+    return (
+      queries.withRules(root, (rules) => findRefusal(request, rules, dispatcher.findObserver)) !== undefined
+    );
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */

@@ -17,6 +17,7 @@ import {
 import { findIndexPartition, isBuilding, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
+import type { FindObserver } from '../../replica/calls/machine-dispatcher.js';
 import type { AccessRequest, RuleRunner } from '../../replica/registry/seams.js';
 import { reportBug } from '../../state/bugs.js';
 import { WriteRefused } from '../../state/read-only/read-only-run.js';
@@ -33,7 +34,11 @@ export interface Refusal {
  *
  * @throws DecoraftError `Unavailable` if a rule reads an index that is being built.
  */
-export function findRefusal(request: AccessRequest, rules: RuleRunner): Refusal | undefined {
+export function findRefusal(
+  request: AccessRequest,
+  rules: RuleRunner,
+  findObserver: FindObserver,
+): Refusal | undefined {
   const { key, nested, range } = request;
   // The principal of a timer may act under another name than the one that pays.
   const caller = copyPrincipal(rules.principal!);
@@ -43,7 +48,7 @@ export function findRefusal(request: AccessRequest, rules: RuleRunner): Refusal 
   const roleRefusal = nested && findRoleRefusal(request, nested, caller);
   if (roleRefusal || !isUser || access === 'everybody') return roleRefusal;
   if (!range && key === undefined) return { reason: 'the events of all keys need the role decoraft:backend' };
-  if (typeof access === 'function') return runRule(request, caller, rules);
+  if (typeof access === 'function') return runRule(request, caller, rules, findObserver);
   const owner = range ? getPrefix(request)[0] : key;
   if (owner === caller.id) return undefined;
   return {
@@ -93,7 +98,12 @@ function findRoleRefusal(
   return { reason, isUndeclared: true };
 }
 
-function runRule(request: AccessRequest, caller: Principal, rules: RuleRunner): Refusal | undefined {
+function runRule(
+  request: AccessRequest,
+  caller: Principal,
+  rules: RuleRunner,
+  findObserver: FindObserver,
+): Refusal | undefined {
   const { key, machine, method, range } = request;
   const subject = `the access rule of ${range ? 'the index' : 'its class'}`;
   const decide = (state: StateMachine): unknown => {
@@ -105,13 +115,19 @@ function runRule(request: AccessRequest, caller: Principal, rules: RuleRunner): 
     return forbidContext('access', () => Reflect.apply(rule, machine.instance.constructor, args));
   };
   const partition = range && findIndexPartition(machine.table, method.name, range.prefix);
+  const name = range ? method.name : 'access';
+  // The check of a nested call is a part of its caller's time.
+  const observer = request.nested ? undefined : findObserver('rule', machine, name);
+  observer?.started();
   try {
     const verdict = rules.runRule(machine, decide, partition);
+    observer?.ended(false);
     return verdict === true ? undefined : { reason: `${subject} has refused it` };
   } catch (thrown) {
+    observer?.ended(true);
     rethrowFault(thrown);
     if (isBuilding(thrown)) throw thrown;
-    reportBug(machine, range ? method.name : 'access', thrown);
+    reportBug(machine, name, thrown);
     if (thrown instanceof WriteRefused) return { reason: `${subject} has failed: ${thrown.plainMessage}` };
     // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
     return { reason: `${subject} has thrown; make it return true or false` };

@@ -111,7 +111,7 @@ function runHook(
     machine,
     name,
     where: `${machine.name}.${name}`,
-    observer: dispatcher.observers.cmd?.(machine, name),
+    observer: dispatcher.findObserver('cmd', machine, name),
     run(self) {
       callHook(self, name, []);
       return codec.encode(undefined);

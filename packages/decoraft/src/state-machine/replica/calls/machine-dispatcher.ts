@@ -5,16 +5,20 @@ import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { getOperation } from '../machines/decode-call.js';
 import { BoundOperation } from '../registry/operation.js';
-import type { CommandObserver } from '../execution/running-command.js';
+import type { CommandObserver, RunKind } from '../execution/running-command.js';
 import type { UserCalls } from '../execution/user-calls.js';
 
 /** Returns the observer of a method, for metrics. */
-type GetObserver = (machine: RegisteredMachine, method: string) => CommandObserver;
+export type FindObserver = (
+  kind: RunKind,
+  machine: RegisteredMachine,
+  method: string,
+) => CommandObserver | undefined;
 
 /** Finds the operation that a call names. */
 export class MachineDispatcher {
-  /** Set them before the first call. */
-  readonly observers: Partial<Record<OperationKind, GetObserver>> = {};
+  /** Set it before the first call. */
+  findObserver: FindObserver = () => undefined;
   readonly #machines: MachineRegistry;
   readonly #codec: ValueCodec;
   readonly #calls: UserCalls;
@@ -64,7 +68,8 @@ export class MachineDispatcher {
       newest: newest?.operations.get(operation.id),
       codec: this.#codec,
       calls: this.#calls,
-      observer: this.observers[kind]?.(machine, operation.name),
+      observer: kind === 'sub' ? undefined : this.findObserver(kind, machine, operation.name),
+      liveObserver: kind === 'qry' ? this.findObserver('live', machine, operation.name) : undefined,
     });
     const operations = this.#bound.get(id) ?? new Map<number, BoundOperation>();
     this.#bound.set(id, operations.set(operation.id, bound));

@@ -184,7 +184,7 @@ export class CommandRunner {
       machine,
       name: 'sessionEnded',
       where: `${machine.name}.sessionEnded`,
-      observer: dispatcher.observers.cmd?.(machine, 'sessionEnded'),
+      observer: dispatcher.findObserver('cmd', machine, 'sessionEnded'),
       run: (self) =>
         codec.encode(callHook(self, 'sessionEnded', [session, limit]) === 'more' ? 'more' : undefined),
     };

@@ -16,7 +16,10 @@ import type { CommandPosition } from '../common/position.js';
 import { checkReplySize } from './replies.js';
 import { Requests, type SchedulingGroup } from './requests.js';
 
-/** Measures the runs of a command or query method. Must not throw or touch the state. */
+/** The reason for a run of the user's code: a command, a plain query, a live query, or a check of access. */
+export type RunKind = 'cmd' | 'qry' | 'live' | 'rule';
+
+/** Measures the runs of a method or access rule, which must not nest. Must not throw or touch the state. */
 export interface CommandObserver {
   started(): void;
   ended(hasFailed: boolean): void;

@@ -63,6 +63,7 @@ export interface BoundOperationOptions {
   readonly newest: Operation | undefined;
   readonly codec: ValueCodec;
   readonly observer: CommandObserver | undefined;
+  readonly liveObserver: CommandObserver | undefined;
 }
 
 interface Input {
@@ -86,6 +87,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly name: string;
   readonly where: string;
   readonly observer: CommandObserver | undefined;
+  readonly liveObserver: CommandObserver | undefined;
   /** The same operation in the class of this build, which may have renamed it. */
   readonly own: Operation;
   /** The same operation in the newest class, which may make it internal before the group has upgraded. */
@@ -103,6 +105,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     machine,
     newest,
     observer,
+    liveObserver,
     operation,
     table,
   }: BoundOperationOptions) {
@@ -113,6 +116,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.name = operation.name;
     this.where = `${machine.name}.${operation.name}`;
     this.observer = observer;
+    this.liveObserver = liveObserver;
     this.own = machine.operations.get(operation.id) ?? operation;
     this.newest = newest ?? this.own;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
