@@ -137,7 +137,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'replica/sessions',
     'replica/timers',
     'replica/machines',
-    'replica/events',
+    'replica/events replica/live',
     'replica/execution',
     'replica/registry',
     'replica/tables replica/indexes',

@@ -24,7 +24,7 @@
  *   work of that kind implements the hooks of `duty.ts`.
  * - `services/` handles requests. `group-service.ts` lists the RPC methods and the duties of every group:
  *   - commands: `admission-controller.ts`, `command-service.ts`, `command-checks.ts`, `leader-forwarder.ts`;
- *   - queries and events: `query-service.ts`, `live-queries.ts`, `event-service.ts`;
+ *   - queries and events: `query-service.ts`, `live-queries.ts`, `live-stream.ts`, `event-service.ts`;
  *   - other nodes: `raft-message-service.ts`, `peer-service.ts`;
  *   - on a node without a replica: `group-relay.ts`; on a node that lags: `read-detour.ts`.
  */

@@ -54,6 +54,8 @@ export interface Caller {
   readonly principal: Principal;
   /** Counts the usage of the principal; `undefined` if it has no quotas. */
   readonly account: Account | undefined;
+  /** Whether {@link checkAccess} calls `authorize`. Otherwise its verdict on a call never changes. */
+  readonly hasAuthorize: boolean;
   checkAccess(...permission: Parameters<CheckAccess>): Principal;
   /** Checks that the certificate of the connection names this node. */
   assertIsNode(id: string): void;

@@ -114,9 +114,9 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'users share a live result that depends on the caller',
     test,
-    file: 'packages/decoraft/src/state-machine/replica/execution/live-queries.ts',
-    find: 'call.caller.wasRead ? getOwnId() : sharedId',
-    replace: 'sharedId',
+    file: 'packages/decoraft/src/state-machine/replica/live/live-run.ts',
+    find: 'this.#recording!.memo.hasReadCaller = true;',
+    replace: '',
   },
   {
     name: 'a provider grants the roles of the cluster',

@@ -147,6 +147,7 @@ export class RaftNode implements NodeView {
       },
     }));
     const logClock = (this.logClock = new LogClock(this, clock, logger));
+    group.replica.readClock = () => logClock.now();
     const proposals = new PendingProposals(common);
     const reads = (this.reads = new LinearizableReads({ ...common, ...getReadsOptions(options) }));
     const nextApplied = (): Promise<void> => reads.waitApplied(group.replica.appliedIndex + 1);

@@ -121,6 +121,10 @@ export class AuthenticatedCaller implements Caller {
     this.#scope = scope;
   }
 
+  get hasAuthorize(): boolean {
+    return this.#scope.rules.authorize !== undefined;
+  }
+
   checkAccess(access: Access, call: CallName, readArguments: () => readonly unknown[]): Principal {
     const reason = this.#findRefusal(access, call, readArguments);
     if (reason !== undefined) this.refuse(`call ${call.target}.${call.method}: ${reason}`);

@@ -6,11 +6,12 @@ let running: QueryCaller | undefined;
 /** The caller of a query. */
 export class QueryCaller {
   readonly principal: Principal;
-  /** Whether a query has read the principal, so that its result is for this caller only. */
-  wasRead = false;
+  /** Set for a live query, whose result is for this caller only once it has read the principal. */
+  readonly observer: { noteCaller(): void } | undefined;
 
-  constructor(principal = ANONYMOUS) {
+  constructor(principal = ANONYMOUS, observer?: QueryCaller['observer']) {
     this.principal = principal;
+    this.observer = observer;
   }
 
   run<Result>(query: () => Result): Result {
@@ -37,7 +38,7 @@ const QUERY_CONTEXT = /* @__PURE__ */ new Proxy(
         const message = `this.context.${String(member)} is only available while a command runs; a query has only the principal`;
         throw new DecoraftError('InvalidArgument', message);
       }
-      running.wasRead = true;
+      running.observer?.noteCaller();
       return copyPrincipal(running.principal);
     },
   },

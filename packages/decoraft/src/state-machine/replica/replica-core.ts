@@ -32,7 +32,7 @@ import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
 import { CallDigest } from './execution/call-digest.js';
-import { LiveResults, type WatchedResult } from './execution/live-queries.js';
+import { LiveResults, type WatchedResult } from './live/live-results.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
 import { copyMachine } from './machines/registration.js';
 import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
@@ -157,7 +157,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   // Observers of its changes on this node.
   readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
-  readonly live = new LiveResults();
+  readonly live: LiveResults;
+  /** Returns the time for queries, and for rules outside of the log. On a node, it also advances between entries. */
+  readClock = (): number => this.#time;
 
   // The entry being applied.
   readonly effects = new ApplyEffects();
@@ -169,20 +171,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
-    const {
-      calls,
-      effects,
-      features,
-      indexes,
-      limits,
-      live,
-      messages,
-      quotas,
-      sessions,
-      tables,
-      timers,
-      views,
-    } = this;
+    const { calls, effects, features, indexes, limits, messages, quotas, sessions, tables, timers, views } =
+      this;
     const machines = new MachineRegistry({
       features,
       views,
@@ -194,8 +184,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
     const dispatcher = new MachineDispatcher(machines, codec, calls);
-    const common = { calls, codec, dispatcher, effects, features, live, machines, subscriptions, tables };
     this.rows = new GroupRows(options.cache);
+    const live = new LiveResults(this);
+    const common = { calls, codec, dispatcher, effects, features, live, machines, subscriptions, tables };
+    this.live = live;
     this.codec = codec;
     this.options = options;
     this.machines = machines;
@@ -564,16 +556,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * refused call is not watched, nor is a query of a built-in machine, whose result almost every entry may
    * change: the caller repeats those.
    *
-   * @param onChange Called while an entry is applied: must not throw or use the replica.
+   * @param onChange Called while an entry is applied: must not throw or use the replica. It also identifies the
+   *   viewer: pass it again for the next result, and to `live.unwatch` at the end.
    */
-  watch(
-    call: Call,
-    onChange: () => void,
-    checkAccess?: CheckAccess,
-  ): WatchedResult | { readonly outcome: Outcome } {
+  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult {
     try {
       return this.queries.watch(call, onChange, checkAccess);
     } catch (thrown) {
+      this.live.unwatch(onChange);
       return { outcome: toErrorOutcome(this.codec, thrown) };
     }
   }

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/index.js';
 import type { GroupRows } from '../../rows/index.js';
 import { digestFields, hashValue } from '../state/value-digest.js';
-import type { LiveResults } from './execution/live-queries.js';
+import type { LiveResults } from './live/live-results.js';
 import { CallFailed, type UserCalls } from './execution/user-calls.js';
 import { type ApplyEffects, type MigrationFailed, SUSPENDED } from './common/entry-result.js';
 import type { Subscriptions } from './events/subscriptions.js';

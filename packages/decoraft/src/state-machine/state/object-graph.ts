@@ -240,7 +240,7 @@ export function replaceTail(array: unknown[], start: number, tail: readonly unkn
 /** The key of an access that concerns a whole object. */
 export const ALL_KEYS = Symbol('decoraft.allKeys');
 
-/** Receives the writes that pass the proxies of an undo log, before they happen. See `live-queries.ts`. */
+/** Receives the writes that pass the proxies of an undo log, before they happen. See `replica/live/reads.ts`. */
 export interface WriteObserver {
   write(target: object, key: unknown): void;
   /** In addition to {@link write}, receives the elements that leave an array, and those that enter it. */

@@ -41,7 +41,7 @@ export class EntityAccess implements Feature, Guard {
   }
 
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void {
-    const { calls, features, machines } = this.#core;
+    const { features, machines, queries } = this.#core;
     if (caller.roles.some(isTrusted) || call.operation === LIST_KEYS.id) return;
     const { active } = machines.find(call.machine)!;
     const method = this.#getMethod(call);
@@ -57,7 +57,8 @@ export class EntityAccess implements Feature, Guard {
       !(features.ownership.holds(call.machine, key) && instances.keys!.exists(key))
     )
       return;
-    calls.runLocal(describeRule(instances.read(key), key, caller), () => {
+    const getId = (): string => `${call.machine} ${call.operation} ${key}`;
+    queries.admit(describeRule(instances.read(key), key, caller), getId, () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
       this.#checkAlone({ machine: entity, key, method }, { principal: caller, isLogged: false });

@@ -8,8 +8,18 @@
  * A time limit may end the user's code at any statement, also within this file, and then skips `finally` blocks. So a
  * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
  * does not roll back. For the last reason, a failed call dooms the whole command.
+ *
+ * Within a live query, each call and each check of access is a part that may be remembered: see `live/`.
  */
-import { DecoraftError, hasCode, type Principal, rethrowFault } from '../../../base/index.js';
+import {
+  bytesToKey,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  hasCode,
+  keyToBytes,
+  type Principal,
+  rethrowFault,
+} from '../../../base/index.js';
 import {
   checkArguments,
   checkEntityKey,
@@ -23,12 +33,19 @@ import {
 import { setRunning, type StateMachine, type ValueCodec } from '../../api/machine.js';
 import { QueryCaller } from '../../api/query-context.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
-import { createFixedSources, getSources, type RefTarget } from '../../realm/sources.js';
+import {
+  createFixedSources,
+  createQuerySources,
+  getSources,
+  type RefTarget,
+  type Sources,
+} from '../../realm/sources.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
-import { isReference, type Properties } from '../../state/object-graph.js';
 import { ABORTED } from '../../state/undo-log.js';
 import { detachError } from '../common/entry-result.js';
-import type { LiveResults } from '../execution/live-queries.js';
+import type { LiveResults } from '../live/live-results.js';
+import type { PartRunner } from '../live/live-run.js';
+import type { Part } from '../live/memos.js';
 import type { Obstacles } from '../execution/obstacles.js';
 import type { TableOpener } from '../execution/open-tables.js';
 import type { MethodRunner } from '../execution/running-command.js';
@@ -40,6 +57,7 @@ import type { Visit } from '../registry/instances.js';
 import type { BoundOperation } from '../registry/operation.js';
 import type { AccessRequest, Features, RuleRunner } from '../registry/seams.js';
 import type { Attempt, Change } from './attempt.js';
+import { copyAgain, copyValue } from './copy-value.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { memoizeOutcome } from './protect-fields.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
@@ -55,13 +73,13 @@ export interface NestingGroup extends SemanticsSource {
   readonly tables: TableOpener;
   /** The log time. */
   readonly time: number;
+  /** See `ReplicaCore.readClock`. */
+  readonly readClock: () => number;
 }
 
 /** The outermost call. */
 export interface Root extends Origin {
   readonly principal: Principal | undefined;
-  /** Set for a query. */
-  readonly caller?: QueryCaller;
   /** Set for a command. */
   readonly obstacles?: Obstacles;
 }
@@ -72,12 +90,38 @@ interface Frame extends Origin, PartitionedCaller {
   /** The frames of commands around this one count too: their entities take no further command. */
   readonly outer: Frame | undefined;
   readonly depth: number;
+  /** Whether an access rule is running, in this frame or around it. */
+  readonly isInRule: boolean;
 }
 
-export class NestedCalls implements MethodRunner, RuleRunner {
+/** A call that its caller may make, with checked arguments. */
+interface Request {
+  readonly action: 'call' | 'list' | 'count';
+  readonly bound: BoundOperation;
+  /** `undefined` for an index. */
+  readonly key: string | undefined;
+  /** Returns new objects each time. The first argument is the key, or the range of an index. */
+  readonly readArguments: () => readonly unknown[];
+}
+
+/** A request of a live query, or its check. It outlasts the call, so it refers to no object of the user's code. */
+interface NestedPart extends Part, Omit<Request, 'readArguments'> {
+  /** The encoded arguments, one character per byte. Empty if only the key matters. */
+  readonly args: string;
+  readonly isInRule: boolean;
+}
+
+/** The parts of a `PermissionDenied`. */
+interface Refusal {
+  readonly message: string;
+  readonly data: unknown;
+}
+
+export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
   readonly #group: NestingGroup;
   readonly #root: Root;
   #frame: Frame;
+  #timeMs: number | undefined;
   /** By machine and key. Created on first use. Outlasts the attempts, so that each entity has one object. */
   #visits: Map<string, Visit> | undefined;
   #attempt: Attempt | undefined;
@@ -85,10 +129,9 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   #failure: DecoraftError | undefined;
 
   constructor(group: NestingGroup, root: Root) {
-    const { caller, isLogged, machine } = root;
     this.#group = group;
     this.#root = root;
-    this.#frame = { machine, isLogged, kind: caller ? 'query' : 'command', outer: undefined, depth: 0 };
+    this.#frame = createRootFrame(root);
   }
 
   get principal(): Principal | undefined {
@@ -102,15 +145,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
    */
   get #isDoomed(): boolean {
     if (this.#failure === undefined) return false;
-    return isBuilding(this.#failure) || (this.#attempt !== undefined && !this.#isInRule());
+    return isBuilding(this.#failure) || (this.#attempt !== undefined && !this.#frame.isInRule);
   }
 
   /** Lets the commands that are called from now on join an attempt. */
   beginAttempt(attempt: Attempt): void {
-    const { isLogged, machine } = this.#root;
     this.#attempt = attempt;
     this.#failure = undefined;
-    this.#frame = { machine, isLogged, kind: 'command', outer: undefined, depth: 0 };
+    this.#frame = createRootFrame(this.#root);
   }
 
   /**
@@ -128,17 +170,23 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
+  /** Runs the outermost query, with its time, its random numbers and its caller. */
+  runQuery<Result>(query: () => Result): Result {
+    const realm = findRealm(this.#root.machine.instance);
+    return runInRealm(realm, this.#createSources(createQuerySources), () => this.#runAsCaller(query));
+  }
+
   runRule<Result>(
     machine: RegisteredMachine,
     decide: (instance: StateMachine) => Result,
     partition?: string,
   ): Result {
-    const sources = createFixedSources(this.#group.time, this);
+    const sources = this.#createSources(createFixedSources);
     const earlierFailure = this.#failure;
     const read = (): Result => this.#read(machine, 'access', decide);
     const getVerdict = memoizeOutcome(() =>
       runInRealm(findRealm(machine.instance), sources, () =>
-        new QueryCaller(this.principal).run(() => this.#enter('access rule', machine, read, partition)),
+        this.#runAsCaller(() => this.#enter('access rule', machine, read, partition)),
       ),
     );
     // The rule cannot decide yet, even if it has caught this error.
@@ -164,13 +212,13 @@ export class NestedCalls implements MethodRunner, RuleRunner {
         refuseCall(`${where} is a command, which no ${this.#frame.kind} may call`);
       checkEntityKey(target.machine, key);
       assertReachesEntity(this.#frame, bound.machine, key);
-      const { calls, codec } = this.#group;
+      const { codec } = this.#group;
       const copyArguments = (): readonly unknown[] =>
         checkArguments(operation, bound.types, [key, ...args.map((arg) => copyValue(codec, arg))], where);
-      // Within another call, this only notes the machine, whose code a fault must discard.
-      return calls.runLocal({ machine: bound.machine, method: where }, () =>
-        this.#invoke(bound, key, copyArguments, target.isGuarded),
-      );
+      // A query may change its arguments, and then run again.
+      const unused = [copyArguments()];
+      const readArguments = (): readonly unknown[] => unused.pop() ?? copyArguments();
+      return this.#request({ action: 'call', bound, key, readArguments }, target);
     });
   }
 
@@ -196,16 +244,47 @@ export class NestedCalls implements MethodRunner, RuleRunner {
       checkIndexRange(range, bound.where);
       const copy = codec.decode(codec.encode(range)) as IndexRange;
       checkArguments(bound.operation, bound.types, [copy], bound.where);
-      const index = this.#openIndex(bound, copy, target.isGuarded);
-      return mergePages(index.readPages(copy), copy, (value) => codec.decode(value));
+      return this.#requestIndex('list', bound, copy, target);
     });
   }
 
   count(target: RefTarget, prefix: unknown): number {
     return this.#guard(() => {
       const range = { prefix: copyValue(this.#group.codec, prefix), limit: 1 } as IndexRange;
-      return this.#openIndex(this.#findIndex(target), range, target.isGuarded).count(range);
+      return this.#requestIndex('count', this.#findIndex(target), range, target) as number;
     });
+  }
+
+  runPart({ action, args, bound, isInRule, key, kind }: NestedPart): unknown {
+    const { codec } = this.#group;
+    const readArguments = () => (args === '' ? [key] : (codec.decode(keyToBytes(args)) as unknown[]));
+    const request = { action, bound, key, readArguments };
+    const outer = this.#frame;
+    // A part may run again without the rule that has called it.
+    this.#frame = { ...outer, isInRule };
+    try {
+      return kind === 'check' ? this.#findRefusal(request) : this.#perform(request);
+    } finally {
+      this.#frame = outer;
+    }
+  }
+
+  #createSources(create: typeof createQuerySources): Sources {
+    const { live, readClock, time } = this.#group;
+    if (this.#root.isLogged) return create(time, this);
+    if (live.run) return live.run.observe(create(live.run.timeMs, this));
+    this.#timeMs ??= readClock();
+    return create(this.#timeMs, this);
+  }
+
+  #runAsCaller<Result>(work: () => Result): Result {
+    return new QueryCaller(this.principal, this.#group.live.run).run(work);
+  }
+
+  #refuseAtLimit(problem: string): never {
+    const { run } = this.#group.live;
+    if (run) run.hasReachedLimit = true;
+    refuseCall(problem);
   }
 
   /** Keeps the error of a nested call, as a copy that shares no object with the receiver. */
@@ -215,8 +294,13 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     if (obstacles) obstacles.dependsOnOthers = true;
     try {
       const { maxDepth } = this.#group.semantics.nestedCalls;
-      if (this.#frame.depth >= maxDepth) refuseCall(`calls may nest ${maxDepth} levels deep; flatten them`);
-      return work();
+      if (this.#frame.depth >= maxDepth)
+        this.#refuseAtLimit(`calls may nest ${maxDepth} levels deep; flatten them`);
+      const earlierFailure = this.#failure;
+      const result = work();
+      // An error that the receiver has caught must not affect its caller.
+      if (!this.#isDoomed) this.#failure = earlierFailure;
+      return result;
     } catch (thrown) {
       rethrowFault(thrown);
       if (thrown === ABORTED) throw thrown;
@@ -232,46 +316,81 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     }
   }
 
-  #invoke(
+  #requestIndex(
+    action: 'list' | 'count',
     bound: BoundOperation,
-    key: string,
-    copyArguments: () => readonly unknown[],
-    isGuarded: boolean,
+    range: IndexRange,
+    target: RefTarget,
   ): unknown {
-    const args = copyArguments();
-    const { operation } = bound;
-    const isCommand = operation.kind === 'cmd';
+    assertReachesIndex(this.#frame, bound, range.prefix);
+    return this.#request({ action, bound, key: undefined, readArguments: () => [range] }, target);
+  }
+
+  #request(request: Request, { isGuarded }: RefTarget): unknown {
+    const { codec, features, live } = this.#group;
+    const { guard } = features;
+    const { isInRule } = this.#frame;
+    // A rule reads without checks, because rules that depend on each other would never end.
+    const needsCheck =
+      isGuarded &&
+      !isInRule &&
+      guard?.admitsEverybody(toAccessRequest(request, request.bound.machine)) === false;
+    if (!live.run?.sharesParts) {
+      if (needsCheck) this.#checkAccess(request);
+      return this.#perform(request);
+    }
+    const values = request.readArguments();
+    const isIndexed = request.key === undefined;
+    const args = isIndexed || values.length > 1 ? bytesToKey(codec.encode(values)) : '';
+    if (needsCheck) {
+      // The rule of an entity does not see the arguments.
+      const check = toPart('check', request, isIndexed ? args : '', isInRule);
+      const refusal = copyAgain(codec, live.run.use(check, this)) as Refusal | undefined;
+      if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
+    }
+    return copyAgain(codec, live.run.use(toPart('nested', request, args, isInRule), this));
+  }
+
+  #checkAccess(request: Request): void {
+    const { bound, key } = request;
+    const machine = key === undefined ? bound.machine : this.#findEntity(bound, key);
+    this.#group.features.guard!.check(toAccessRequest(request, machine), this);
+  }
+
+  #findRefusal(request: Request): Refusal | undefined {
+    try {
+      this.#checkAccess(request);
+      return undefined;
+    } catch (thrown) {
+      if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
+      return { message: getErrorMessageWithoutCode(thrown), data: DecoraftError.from(thrown).data };
+    }
+  }
+
+  #perform({ action, bound, key, readArguments }: Request): unknown {
+    if (key !== undefined) return this.#invoke(bound, key, readArguments);
+    const range = readArguments()[0] as IndexRange;
+    const index = this.#openIndex(bound);
+    if (action === 'count') return index.count(range);
+    return mergePages(index.readPages(range), range, (value) => this.#group.codec.decode(value));
+  }
+
+  #invoke(bound: BoundOperation, key: string, readArguments: () => readonly unknown[]): unknown {
+    const args = readArguments();
+    const isCommand = bound.operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
     const machine = known?.command.machine ?? this.#wake(bound, key);
-    if (isGuarded) this.#checkAccess({ machine, key, method: operation, nested: operation });
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
-    // A query may change its arguments, and then run again.
     const unused = [args];
-    const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? copyArguments());
+    const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? readArguments());
     try {
       return runInRealm(findRealm(machine.instance), getSources(), () =>
-        isCommand ? this.#runCommand(change!, invoke) : this.#runQuery(machine, bound.where, invoke),
+        isCommand ? this.#runCommand(change!, invoke) : this.#runNestedQuery(machine, bound.where, invoke),
       );
     } catch (thrown) {
       change?.fields.log?.noteError(thrown);
       throw thrown;
     }
-  }
-
-  /** A rule reads without checks, because rules that depend on each other would never end. */
-  #checkAccess(request: AccessRequest): void {
-    const { guard } = this.#group.features;
-    const { caller } = this.#root;
-    if (!guard || guard.admitsEverybody(request) || this.#isInRule()) return;
-    // Also for a trusted caller, whose result must not be shared with users.
-    if (caller) caller.wasRead = true;
-    guard.check(request, this);
-  }
-
-  #isInRule(): boolean {
-    let frame: Frame | undefined = this.#frame;
-    while (frame && frame.kind !== 'access rule') frame = frame.outer;
-    return frame !== undefined;
   }
 
   #admitCommand(
@@ -311,11 +430,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     return result;
   }
 
-  #runQuery(machine: RegisteredMachine, where: string, invoke: (self: StateMachine) => unknown): unknown {
-    const { caller = new QueryCaller(this.#root.principal) } = this.#root;
+  #runNestedQuery(
+    machine: RegisteredMachine,
+    where: string,
+    invoke: (self: StateMachine) => unknown,
+  ): unknown {
     const query: InstanceReader<unknown> = (self, run) =>
       this.runMethod(() => copyValue(this.#group.codec, run.unwrapResult(invoke(self))));
-    return caller.run(() => this.#enter('query', machine, () => this.#read(machine, where, query)));
+    return this.#runAsCaller(() => this.#enter('query', machine, () => this.#read(machine, where, query)));
   }
 
   #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
@@ -332,7 +454,8 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     const outer = this.#frame;
     const open = this.#findChange(machine, machine.key)?.command.tables ?? this.#group.tables.open(machine);
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
-    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, partition };
+    const isInRule = outer.isInRule || kind === 'access rule';
+    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, isInRule, partition };
     try {
       return open ? open.run(machine.instance, work) : work();
     } finally {
@@ -344,10 +467,14 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     return this.#attempt?.changes.find(({ command }) => isSameInstance(command.machine, machine, key));
   }
 
+  #findEntity(bound: BoundOperation, key: string): RegisteredMachine {
+    return this.#findChange(bound.machine, key)?.command.machine ?? this.#wake(bound, key);
+  }
+
   #wake(bound: BoundOperation, key: string): RegisteredMachine {
     const { isLogged, machine: root, obstacles } = this.#root;
-    if (isSameInstance(root, bound.machine, key)) return root;
     this.#group.live.dependOnEntity(bound.machine.id, key);
+    if (isSameInstance(root, bound.machine, key)) return root;
     const visit = this.#visit(bound, key);
     // The next release may be able to wake it, so a timer or message waits.
     const machine = obstacles ? obstacles.demand(() => visit.wake()) : visit.wake();
@@ -362,7 +489,7 @@ export class NestedCalls implements MethodRunner, RuleRunner {
     if (known) return known;
     const { maxRead } = this.#group.semantics.nestedCalls;
     if (this.#visits.size >= maxRead)
-      refuseCall(`one call may read ${maxRead} other entities; read a page at a time`);
+      this.#refuseAtLimit(`one call may read ${maxRead} other entities; read a page at a time`);
     const visit = instances.keys!.visit(key);
     this.#visits.set(address, visit);
     return visit;
@@ -375,12 +502,9 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   }
 
   /** The index shows the commands that have returned within this attempt. Running ones still have their old entries. */
-  #openIndex(bound: BoundOperation, range: IndexRange, isGuarded: boolean) {
+  #openIndex(bound: BoundOperation) {
     const { indexes } = this.#group;
-    const { machine, operation } = bound;
-    const { id } = machine;
-    assertReachesIndex(this.#frame, bound, range.prefix);
-    if (isGuarded) this.#checkAccess({ machine, method: bound.own, range, nested: operation });
+    const { id } = bound.machine;
     const pending: PendingEntries[] = [];
     for (const change of this.#attempt?.changes ?? []) {
       const isVisible = change.command.machine.id === id && !this.#isRunning(change);
@@ -390,27 +514,32 @@ export class NestedCalls implements MethodRunner, RuleRunner {
   }
 }
 
+function createRootFrame({ isLogged, machine, obstacles }: Root): Frame {
+  const kind = obstacles ? 'command' : 'query';
+  return { machine, isLogged, kind, outer: undefined, depth: 0, isInRule: false, partition: undefined };
+}
+
+function toAccessRequest({ bound, key, readArguments }: Request, machine: RegisteredMachine): AccessRequest {
+  const { operation, own } = bound;
+  return key === undefined
+    ? { machine, method: own, range: readArguments()[0] as IndexRange, nested: operation }
+    : { machine, key, method: operation, nested: operation };
+}
+
+function toPart(
+  kind: Part['kind'],
+  { action, bound, key }: Request,
+  args: string,
+  isInRule: boolean,
+): NestedPart {
+  // The encoded arguments include the key.
+  const address = args === '' ? `=${key}` : `:${args}`;
+  const id = `${kind} ${action} ${isInRule} ${bound.machine.id} ${bound.operation.id}${address}`;
+  return { id, kind, action, bound, key, args, isInRule };
+}
+
 const isSameInstance = (
   instance: RegisteredMachine,
   { id }: RegisteredMachine,
   key: string | undefined,
 ): boolean => instance.id === id && instance.key === key;
-
-/** Copies a value like the codec. Most values are primitives or flat objects, for which the codec is slow. */
-function copyValue(codec: ValueCodec, value: unknown): unknown {
-  if (isPrimitiveData(value)) return value;
-  const isPlain = isReference(value) && Object.getPrototypeOf(value) === Object.prototype;
-  return (isPlain && copyIfFlat(value as Properties)) || codec.decode(codec.encode(value));
-}
-
-function copyIfFlat(object: Properties): Properties | undefined {
-  const copy: Properties = {};
-  for (const name in object) {
-    const value = object[name];
-    if (!isPrimitiveData(value) || name === '__proto__') return undefined;
-    copy[name] = value;
-  }
-  return copy;
-}
-
-const isPrimitiveData = (value: unknown): boolean => !isReference(value) && typeof value !== 'symbol';

@@ -12,7 +12,7 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { CopyOnWrite } from '../execution/machine-views.js';
 import type { CommandMeter } from '../registry/seams.js';
 import type { RunningCommand } from '../execution/running-command.js';
-import type { WriteSet } from '../execution/live-queries.js';
+import type { WriteSet } from '../live/reads.js';
 
 /** The parts of a node that follow the changes of a single machine. */
 export interface ChangeObservers {

@@ -1,4 +1,5 @@
 import {
+  bytesToKey,
   type CheckAccess,
   DecoraftError,
   getErrorMessageWithoutCode,
@@ -17,23 +18,22 @@ import {
 } from '../../../protocol/index.js';
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import { QueryCaller } from '../../api/query-context.js';
 import { detachError, toErrorOutcome } from '../common/entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { Features, RuleRunner } from '../registry/seams.js';
+import type { Features } from '../registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
 import type { CallChecker } from './call-checker.js';
-import type { LiveResults, WatchedResult } from '../execution/live-queries.js';
+import type { LiveResults, LiveRoot, WatchedResult } from '../live/live-results.js';
+import type { PartRunner } from '../live/live-run.js';
+import type { Part } from '../live/memos.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
-import type { UserCalls } from '../execution/user-calls.js';
+import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../state/bugs.js';
 import { findLineOfWrite } from '../../state/read-only/read-only-run.js';
-import { findRealm, runInRealm } from '../../realm/realm.js';
-import { createQuerySources } from '../../realm/sources.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
@@ -56,7 +56,6 @@ interface Query {
   /** Returns new objects for each run, because a query may change its arguments. */
   readonly readArguments: () => readonly unknown[];
   readonly principal: Principal | undefined;
-  readonly caller: QueryCaller;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -87,7 +86,7 @@ export class QueryRunner {
     const key = instances.keys && String(args[0]);
     try {
       return calls.runLocal(describeCommand(bound, key, parsed, { principal }), () =>
-        this.#runMeasured({ bound, key, readArguments, principal, caller: new QueryCaller(principal) }),
+        this.#runMeasured({ bound, key, readArguments, principal }),
       );
     } catch (thrown) {
       throw addLineOfWrite(thrown);
@@ -117,18 +116,31 @@ export class QueryRunner {
         );
       }
       const readArguments = (): readonly unknown[] => bound.readNew(args);
-      return this.#runMeasured({ bound, key, readArguments, principal, caller: new QueryCaller(principal) });
+      return this.#runMeasured({ bound, key, readArguments, principal });
     });
   }
 
   /** Runs access rules outside of a command or query. */
-  withRules<Result>(root: Root, work: (rules: RuleRunner) => Result): Result {
+  withRules<Result>(root: Root, work: (rules: NestedCalls) => Result): Result {
     const nested = new NestedCalls(this.#options.nesting, root);
     try {
       return work(nested);
     } finally {
       nested.close();
     }
+  }
+
+  /**
+   * Runs an access rule for a call that has just arrived, within the limits of a call. For a live query, an admission is
+   * remembered until something changes that the rule has read.
+   *
+   * @param id Identifies all that the rule receives, except for the principal and the state.
+   * @param check Throws if the rule refuses.
+   */
+  admit(rule: UserCall, id: () => string, check: () => void): void {
+    const { calls, live } = this.#options;
+    if (live.isWatching) this.#resolve({ kind: 'check', id: `admit ${id()}` }, rule, check);
+    else calls.runLocal(rule, check);
   }
 
   /**
@@ -140,7 +152,7 @@ export class QueryRunner {
     args: readonly unknown[],
     principal: Principal | undefined,
   ): () => PartPage {
-    const { calls, features, indexes, machines } = this.#options;
+    const { codec, features, indexes, machines } = this.#options;
     const { machine: active, name, where } = bound;
     const range = args[0] as IndexRange;
     const own = indexes.machines.get(active.id)!;
@@ -152,7 +164,9 @@ export class QueryRunner {
     for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : []) {
       const method = machine.operations.get(bound.operation.id);
       if (!method || !isIndex(method)) continue;
-      calls.runLocal(rule, () =>
+      const getId = () =>
+        `${machine === active} ${active.id} ${method.id} ${bytesToKey(codec.encode(range))}`;
+      this.admit(rule, getId, () =>
         this.withRules({ machine, isLogged: false, principal }, (rules) =>
           features.guard?.check({ machine, method, range }, rules),
         ),
@@ -176,59 +190,64 @@ export class QueryRunner {
   }
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
-  watch(
-    received: Call,
-    onChange: () => void,
-    checkAccess?: CheckAccess,
-  ): WatchedResult | { outcome: Outcome } {
+  watch(received: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult {
     const { checker, codec, live, machines } = this.#options;
     this.#options.rows.cache.trim();
     const call = machines.translate(received);
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
-    // Callers share results, but each has its own check of the access, which depends on the state too.
-    return live.watchChecked(onChange, () => {
-      const { bound, caller } = checker.admit('qry', call, checkAccess);
-      const args = bound.parse(call.args, caller);
+    return live.watch(onChange, () => {
+      const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
+      const args = bound.parse(call.args, principal);
       bound.check(args);
-      const admitted = { ...call, args, caller: new QueryCaller(caller) };
-      if (!isIndex(bound.operation))
-        return (listener) => this.#watchMethod(bound, admitted, caller, listener);
-      const list = this.#openIndex(bound, bound.read(args), caller);
-      return (listener) =>
-        live.watch(bound.machine, admitted, listener, () => toKeptOutcome(codec.encode(list())));
+      const { instances, machine, operation } = bound;
+      const list = isIndex(operation) && this.#openIndex(bound, bound.read(args), principal);
+      const key = list ? undefined : instances.read(instances.keys && bound.read(args)[0]).key;
+      const run = (): Outcome =>
+        list
+          ? toKeptOutcome(codec.encode(list()))
+          : this.#runWatched({ bound, key, readArguments: () => bound.read(args), principal });
+      const part: Part = { kind: 'root', id: `root ${machine.id} ${operation.id} ${bytesToKey(args)}` };
+      return this.#resolve(part, describeCommand(bound, key, args, { principal }), run) as Outcome;
     });
   }
 
-  #watchMethod(
-    bound: BoundOperation,
-    call: Call & { readonly caller: QueryCaller },
-    principal: Principal | undefined,
-    onChange: () => void,
-  ): WatchedResult {
-    const { calls, codec, live } = this.#options;
-    const { instances } = bound;
-    const { args, caller } = call;
-    const machine = instances.read(instances.keys && bound.read(args)[0]);
-    const { key } = machine;
-    const query = { bound, key, readArguments: () => bound.read(args), principal, caller };
-    return live.watch(machine, call, onChange, () =>
-      calls.runLocal(describeCommand(bound, key, args, { principal }), () => {
-        try {
-          // After an interrupted try, an entity has another instance.
-          return toKeptOutcome(this.#runMethod(instances.read(key), query));
-        } catch (thrown) {
-          // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
-          if (isBuilding(thrown)) throw thrown;
-          return toErrorOutcome(codec, addLineOfWrite(thrown));
-        }
-      }),
-    );
+  /** Returns the result of `run`, or a remembered one. */
+  #resolve(part: Part, call: UserCall, run: () => unknown): unknown {
+    const { calls, live, machines } = this.#options;
+    const { method, principal } = call;
+    const enter: LiveRoot['enter'] = (work) => {
+      const root = { machine: machines.find(call.machine.id)!.active, isLogged: false, principal };
+      return calls.runLocal(call, () =>
+        this.withRules(root, (nested) =>
+          work({
+            runPart: (each) =>
+              each === part ? run() : nested.runQuery(() => (nested as PartRunner).runPart(each)),
+          }),
+        ),
+      );
+    };
+    return live.resolve({ where: method, part, principal, enter });
   }
 
-  #runMethod(machine: RegisteredMachine, { bound, caller, principal, readArguments }: Query): Uint8Array {
+  #runWatched(query: Query): Outcome {
+    const { codec, live } = this.#options;
+    const { id, isTransactional } = query.bound.machine;
+    const run = (): Outcome => {
+      try {
+        return toKeptOutcome(this.#runMeasured(query));
+      } catch (thrown) {
+        // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
+        if (isBuilding(thrown)) throw thrown;
+        return toErrorOutcome(codec, addLineOfWrite(thrown));
+      }
+    };
+    return isTransactional ? run() : live.run!.findReads(id)!.collectKeys(run);
+  }
+
+  #runMethod(machine: RegisteredMachine, { bound, principal, readArguments }: Query): Uint8Array {
     const { codec, live, nesting, rows, tables } = this.#options;
-    const nested = new NestedCalls(nesting, { machine, isLogged: false, principal, caller });
+    const nested = new NestedCalls(nesting, { machine, isLogged: false, principal });
     const call: InstanceReader<Uint8Array> = (self, run) => {
       try {
         return nested.runMethod(() => {
@@ -243,9 +262,7 @@ export class QueryRunner {
     };
     const read = (): Uint8Array => readInstance(machine, bound.where, live.observe(machine), call);
     try {
-      return runInRealm(findRealm(machine.instance), createQuerySources(nesting.time, nested), () =>
-        tables.read(machine, () => caller.run(read)),
-      );
+      return nested.runQuery(() => tables.read(machine, read));
     } catch (thrown) {
       reportBug(machine, bound.operation.name, thrown);
       throw thrown;

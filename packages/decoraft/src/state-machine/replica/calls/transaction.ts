@@ -49,7 +49,7 @@ import type { UndoLog } from '../../state/undo-log.js';
 import { isHook } from '../common/delivery.js';
 import type { CommandPosition } from '../common/position.js';
 import type { NewEvent } from '../events/event-sink.js';
-import type { WriteSet } from '../execution/live-queries.js';
+import type { WriteSet } from '../live/reads.js';
 import type { MachineViews } from '../execution/machine-views.js';
 import { Obstacles } from '../execution/obstacles.js';
 import type { TableOpener } from '../execution/open-tables.js';

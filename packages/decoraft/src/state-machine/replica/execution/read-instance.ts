@@ -7,17 +7,9 @@ import { findRealm, runPure } from '../../realm/realm.js';
 import { ALL_KEYS, type Properties } from '../../state/object-graph.js';
 import { hasPrivateMethods } from '../../state/private-fields.js';
 import { type ReadOnlyRun, runReadOnly } from '../../state/read-only/read-only-run.js';
-import type { ReadObserver } from '../../state/read-only/views.js';
+import type { InstanceObserver } from '../live/reads.js';
 import { constructLike } from '../machines/definition.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-
-/** Receives the reads of one instance. */
-export interface InstanceObserver {
-  /** @param name `ALL_KEYS` for the list of the fields. */
-  readField(name: string | symbol, value?: unknown): void;
-  /** Without it, a read of a field stands for all that the field contains. */
-  readonly objects?: ReadObserver;
-}
 
 /** Passes `self` to the user's code, and encodes or copies the result. */
 export type InstanceReader<Result> = (self: StateMachine, run: ResultUnwrapper) => Result;

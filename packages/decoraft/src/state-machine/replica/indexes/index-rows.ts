@@ -19,7 +19,7 @@ import {
   toPrefixRange,
   toRowRange,
 } from '../../../rows/index.js';
-import type { WatchedRows } from '../execution/live-queries.js';
+import type { WatchedRows } from '../live/live-results.js';
 import type { Ownership } from '../registry/seams.js';
 import type { Entries, PendingEntries, StoredEntry } from '../common/stored-entries.js';
 import { decodeCount, encodeCount, encodeCountedPrefix } from '../../state/index-keys.js';

@@ -1,7 +1,7 @@
 import type { LoggedPrincipal } from '../../../base/index.js';
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { LiveResults } from '../execution/live-queries.js';
+import type { LiveResults } from '../live/live-results.js';
 import type { UserCalls } from '../execution/user-calls.js';
 import type { ApplyEffects } from '../common/entry-result.js';
 import type { MachineRegistry } from './machine-registry.js';

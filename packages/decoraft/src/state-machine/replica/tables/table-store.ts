@@ -10,7 +10,7 @@ import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import { Digest } from '../../state/digest.js';
 import { ACCESS } from '../../state/read-trace.js';
-import type { WatchedRows } from '../execution/live-queries.js';
+import type { WatchedRows } from '../live/live-results.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { ReplicaContext } from '../registry/replica-context.js';

@@ -1,0 +1,316 @@
+/**
+ * The live queries of one client. A user's quota of work only counts the runs that she causes herself: the first run of
+ * a query, and the repetitions of a refused one. The runs after a change only wait for their turn.
+ */
+import { type CheckAccess, createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
+import {
+  type Call,
+  countOutcomeBytes,
+  encodeLiveUpdates,
+  encodeResponse,
+  getWeight,
+  type LiveUpdate,
+  type Outcome,
+} from '../../protocol/index.js';
+import { type Account, type CallContext, decodeValue, encodeValue, getMaxWaitMs } from '../../rpc/index.js';
+import { areEqualOutcomes, toErrorOutcome, type Replica } from '../../state-machine/index.js';
+import { createAccessCheck, createNewCallCheck, measure } from '../common/access.js';
+import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { createDelta } from './delta-writer.js';
+import { maskOutcome } from './masked-replies.js';
+
+/** The most live queries of one group on one node. Large arguments count as several queries. */
+export const MAX_LIVE_QUERIES = 100_000;
+/** After this size, a stream lets the others run. */
+const ITEM_BYTES = 32_768;
+/** While other queries are outdated, one in this many runs is that of a postponed query. */
+const RUNS_PER_POSTPONED = 8;
+/** Upper bound of the bytes that an item adds to one response. */
+const UPDATE_HEAD_BYTES = 17;
+const CODEC = { encode: encodeValue, decode: decodeValue };
+
+/** A smaller value is sent whole. */
+const MIN_DELTA_BYTES = 1_024;
+/** Upper bound of the bytes that a response adds to its value. A larger value is replaced by an error. */
+const RESPONSE_HEAD_BYTES = 2_048;
+
+/** By old and new value. Clients of the same query share both. */
+const deltas = new WeakMap<Uint8Array, WeakMap<Uint8Array, Uint8Array>>();
+
+/** Returns the change from the value that a client has, if that is much shorter than the new value. */
+function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number): Outcome | undefined {
+  if (sent?.kind !== 'value' || outcome.kind !== 'value') return undefined;
+  const old = sent.value;
+  const { value } = outcome;
+  if (value.length < MIN_DELTA_BYTES || Math.max(old.length, value.length) > maxBytes - RESPONSE_HEAD_BYTES)
+    return undefined;
+  const byValue = deltas.get(old) ?? new WeakMap<Uint8Array, Uint8Array>();
+  const delta = byValue.get(value) ?? createDelta(old, value);
+  deltas.set(old, byValue.set(value, delta));
+  return delta.length < value.length / 2 ? { kind: 'value', value: delta } : undefined;
+}
+
+interface LiveQuery {
+  readonly id: number;
+  readonly call: Call;
+  readonly onChange: () => void;
+  /** In monotonic time. */
+  readonly addedMs: number;
+  /** False before the first run, while the call is refused, and for a built-in machine. */
+  isWatched: boolean;
+  /** The permission that the last run needed, if it may end without a command. */
+  permission?: Parameters<CheckAccess>;
+  sent?: Outcome;
+  /** The memory of the last result, as counted for the user. */
+  keptBytes: number;
+}
+
+/** Shared by all streams of a group. */
+export interface Budget {
+  /** The total weight of all queries. */
+  weight: number;
+}
+
+export class LiveStream {
+  readonly context: CallContext;
+  readonly #host: GroupHost;
+  readonly #replica: Replica;
+  /** For the scheduler. */
+  readonly #source: string | number;
+  readonly #budget: Budget;
+  readonly #account: Account | undefined;
+  readonly #queries = new Map<number, LiveQuery>();
+  /** The longest outdated query first. */
+  readonly #outdated = new Set<LiveQuery>();
+  /**
+   * New queries that have waited too long for their first run. A live query is not refused for that, but others pass
+   * it: in a strict order, a lasting overload would bring each value just when its user stops waiting.
+   */
+  readonly #postponed = new Set<LiveQuery>();
+  #runCount = 0;
+  /** The queries whose permission is due for a check. */
+  readonly #unchecked = new Set<LiveQuery>();
+  /** Set while the client can take another item. */
+  #nextItem: Deferred<Uint8Array> | undefined;
+  #isTurnPlanned = false;
+  #error: DecoraftError | undefined;
+
+  constructor(host: GroupHost, context: CallContext, budget: Budget) {
+    this.#host = host;
+    this.context = context;
+    this.#budget = budget;
+    this.#account = context.caller?.account;
+    this.#replica = getStartedNode(host).replica;
+    this.#source = this.#account?.id ?? context.connection.id;
+  }
+
+  /** Returns the error for a query above the user's quota. Throws if the stream has ended. */
+  add(id: number, call: Call): Outcome | undefined {
+    if (this.#error) throw this.#error;
+    this.remove(id);
+    const weight = getWeight(call.args.length);
+    try {
+      const shared = { limit: MAX_LIVE_QUERIES, used: this.#budget.weight };
+      this.#account?.acquire('liveQueries', weight, { shared });
+    } catch (thrown) {
+      return toErrorOutcome(CODEC, thrown);
+    }
+    const onChange = (): void => {
+      this.#outdated.add(query);
+      this.#planTurn();
+    };
+    // A copy, because the arguments are a view of the whole request.
+    const query: LiveQuery = {
+      id,
+      call: { ...call, args: new Uint8Array(call.args) },
+      onChange,
+      addedMs: this.#host.ports.clock.monotonicMs(),
+      isWatched: false,
+      keptBytes: 0,
+    };
+    this.#queries.set(id, query);
+    this.#budget.weight += weight;
+    onChange();
+    return undefined;
+  }
+
+  remove(id: number): void {
+    const query = this.#queries.get(id);
+    if (!query) return;
+    this.#replica.live.unwatch(query.onChange);
+    this.#queries.delete(id);
+    this.#outdated.delete(query);
+    this.#postponed.delete(query);
+    this.#unchecked.delete(query);
+    const weight = getWeight(query.call.args.length);
+    this.#budget.weight -= weight;
+    this.#account?.release('liveQueries', weight);
+    this.#account?.release('keptBytes', query.keptBytes);
+  }
+
+  end(error: DecoraftError): void {
+    this.#error ??= error;
+    for (const id of this.#queries.keys()) this.remove(id);
+    this.#nextItem?.reject(this.#error);
+    this.#nextItem = undefined;
+  }
+
+  /**
+   * Repeats calls that are not watched, and finds calls that are no longer permitted: `authorize` may depend
+   * on anything.
+   */
+  check(): void {
+    const isChecking = this.#unchecked.size > 0;
+    for (const query of this.#queries.values()) {
+      if (!query.isWatched) query.onChange();
+      else if (query.permission && !isChecking) this.#unchecked.add(query);
+    }
+    if (!isChecking) this.#checkPermissionsLater();
+  }
+
+  #checkPermissionsLater(): void {
+    if (this.#unchecked.size === 0) return;
+    this.#host.ports.scheduler.enqueue('permissions', this.#source, () => {
+      this.#checkPermissions();
+      this.#checkPermissionsLater();
+    });
+  }
+
+  #checkPermissions(): void {
+    const checkAccess = createAccessCheck(this.context, this.#host.group);
+    for (const query of this.#unchecked) {
+      this.#unchecked.delete(query);
+      try {
+        checkAccess?.(...query.permission!);
+      } catch {
+        query.onChange();
+      }
+      if (!this.#host.ports.scheduler.hasTime) return;
+    }
+  }
+
+  /** Waits for changed results. Rejects with the error passed to {@link end}. */
+  nextItem(): Promise<Uint8Array> {
+    if (this.#error) return Promise.reject(this.#error);
+    this.#nextItem = createDeferred();
+    this.#planTurn();
+    return this.#nextItem.promise;
+  }
+
+  readonly #planTurn = (): void => {
+    if (this.#isTurnPlanned || !this.#nextItem || this.#outdated.size + this.#postponed.size === 0) return;
+    this.#isTurnPlanned = true;
+    this.#host.ports.scheduler.enqueue('live queries', this.#source, this.#takeTurn);
+  };
+
+  readonly #takeTurn = (): void => {
+    this.#isTurnPlanned = false;
+    if (!this.#nextItem) return;
+    try {
+      const node = getStartedNode(this.#host);
+      node.verification.assertUsable();
+      const ready = node.snapshots.whenRestored() ?? this.#whenPaid();
+      if (ready) return void ready.then(this.#planTurn, this.#fail);
+      const updates = this.#runOutdated(node);
+      if (updates.length === 0) return this.#planTurn();
+      this.#nextItem.resolve(encodeLiveUpdates(updates));
+      this.#nextItem = undefined;
+    } catch (thrown) {
+      this.#fail(thrown);
+    }
+  };
+
+  readonly #fail = (thrown: unknown): void => this.end(DecoraftError.from(thrown));
+
+  /** Returns `undefined` unless the next query has to wait for the user's quota of work. */
+  #whenPaid(): Promise<void> | undefined {
+    const [next] = this.#outdated;
+    return next?.isWatched ? undefined : this.#account?.whenReady();
+  }
+
+  #runOutdated(node: RaftNode): readonly LiveUpdate[] {
+    const { cluster, replica, state } = node;
+    const { scheduler } = this.#host.ports;
+    const maxBytes = this.context.connection.maxResultBytes - UPDATE_HEAD_BYTES;
+    const updates: LiveUpdate[] = [];
+    let bytes = 0;
+    for (const query of this.#listDue()) {
+      const result = query.isWatched ? this.#run(query) : measure(this.context, () => this.#run(query));
+      const outcome = maskOutcome(this.context, result);
+      if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
+        const delta = findDelta(query.sent, outcome, maxBytes);
+        const replies = [{ index: replica.visibleIndex, term: state.term, outcome: delta ?? outcome }];
+        const response = encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', maxBytes);
+        bytes += UPDATE_HEAD_BYTES + response.length;
+        if (updates.length > 0 && bytes > Math.min(ITEM_BYTES, maxBytes)) break;
+        updates.push({ id: query.id, response, isDelta: delta !== undefined });
+      }
+      query.sent = outcome;
+      this.#outdated.delete(query);
+      this.#postponed.delete(query);
+      this.#runCount += 1;
+      if (!scheduler.hasTime) break;
+    }
+    return updates;
+  }
+
+  /** Yields the outdated and the postponed queries in the order in which they should run. */
+  *#listDue(): Generator<LiveQuery> {
+    const { clock } = this.#host.ports;
+    for (const query of this.#outdated) {
+      if (!query.sent && clock.monotonicMs() - query.addedMs > getMaxWaitMs()) {
+        this.#outdated.delete(query);
+        this.#postponed.add(query);
+        continue;
+      }
+      const [oldest] = this.#runCount % RUNS_PER_POSTPONED === 0 ? this.#postponed : [];
+      if (oldest) yield oldest;
+      yield query;
+    }
+    yield* this.#postponed;
+  }
+
+  #run(query: LiveQuery): Outcome {
+    const { outcome, trackingBytes } = this.#replica.watch(
+      query.call,
+      query.onChange,
+      this.#createCheck(query),
+    );
+    query.isWatched = trackingBytes !== undefined;
+    return this.#keep(query, countOutcomeBytes(outcome) + (trackingBytes ?? 0)) ?? outcome;
+  }
+
+  #createCheck(query: LiveQuery): CheckAccess | undefined {
+    const { caller } = this.context;
+    if (!caller) return undefined;
+    const create = query.isWatched ? createAccessCheck : createNewCallCheck;
+    const checkAccess = create(this.context, this.#host.group)!;
+    const check = (...permission: Parameters<CheckAccess>) => {
+      if (caller.hasAuthorize) query.permission = permission;
+      return checkAccess(...permission);
+    };
+    check.principal = caller.principal;
+    return check;
+  }
+
+  /**
+   * Counts the memory of a result. Above the quota, returns an error, and {@link check} repeats the
+   * query.
+   */
+  #keep(query: LiveQuery, bytes: number): Outcome | undefined {
+    const account = this.#account;
+    if (!account) return undefined;
+    account.release('keptBytes', query.keptBytes);
+    query.keptBytes = 0;
+    try {
+      account.acquire('keptBytes', bytes);
+      query.keptBytes = bytes;
+      return undefined;
+    } catch (thrown) {
+      this.#replica.live.unwatch(query.onChange);
+      query.isWatched = false;
+      return toErrorOutcome(CODEC, thrown);
+    }
+  }
+}

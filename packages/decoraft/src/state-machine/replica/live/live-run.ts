@@ -1,0 +1,275 @@
+/**
+ * Brings one result up to date for one caller. For each part, it takes the first of these ways that works:
+ *
+ * 1. A current memo exists, and its checks admit the caller.
+ * 2. A doubtful memo exists, and each of its steps still has the same result. So the part would do the same again.
+ * 3. The part runs.
+ *
+ * Steps and checks are repeated in their first order, up to the first difference. So no code runs for a caller that
+ * her plain query would not run too.
+ *
+ * A time limit may end the user's code at any statement, also within this file. So a run never changes the graph. It
+ * only creates memos, which enter the graph after the outermost call has returned.
+ */
+import { areEqualBytes, rethrowFault } from '../../../base/index.js';
+import type { MachineId } from '../../../protocol/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { Sources } from '../../realm/sources.js';
+import { getShallowBytes, measureBytes } from '../../state/memory.js';
+import { isReference } from '../../state/object-graph.js';
+import { Memo, type MemoTable, NO_VALUE, type Part, SHARED, type Step } from './memos.js';
+import { ReadSet } from './reads.js';
+
+/** The memory of an entry in the table of memos. */
+const ENTRY_BYTES = 64;
+
+export interface PartRunner {
+  /** Returns a value that shares no object with the state or with the user's code. */
+  runPart(part: Part): unknown;
+}
+
+/** The caller and the moment for which a result must hold. */
+export interface Viewpoint {
+  readonly caller: string;
+  readonly timeMs: number;
+}
+
+export interface LiveRunOptions {
+  readonly codec: ValueCodec;
+  readonly table: MemoTable;
+  readonly viewpoint: Viewpoint;
+  readonly maxDepth: number;
+  /** If false, the root makes its nested calls like a plain query, and its result is for this caller only. */
+  readonly sharesParts: boolean;
+}
+
+/** The result of a root, with its memo and then one memo for each of its checks. */
+export interface Resolved {
+  readonly value: unknown;
+  readonly memos: readonly Memo[];
+}
+
+/** The result of a part. Errors are not remembered, but the caller depends on the reads that have led to them. */
+type Ending =
+  | { readonly kind: 'returned'; readonly memo: Memo; readonly value: unknown }
+  | { readonly kind: 'threw'; readonly memo: Memo; readonly thrown: unknown };
+
+interface Recording {
+  readonly memo: Memo;
+  readonly steps: Set<Step>;
+}
+
+let versionCount = 0;
+
+function isCurrent(memo: Memo, { timeMs }: Viewpoint): boolean {
+  return memo.state === 'current' && (memo.timeMs === undefined || memo.timeMs === timeMs);
+}
+
+function findCurrent(table: MemoTable, part: Part, viewpoint: Viewpoint): Memo | undefined {
+  const own = table.find(part, viewpoint.caller);
+  if (own && isCurrent(own, viewpoint)) return own;
+  const shared = table.find(part, SHARED);
+  return shared && isCurrent(shared, viewpoint) ? shared : undefined;
+}
+
+/** Returns the result of a root if that needs no code of the user. This is the way of most viewers. */
+export function findResolved(table: MemoTable, root: Part, viewpoint: Viewpoint): Resolved | undefined {
+  const memo = findCurrent(table, root, viewpoint);
+  if (!memo) return undefined;
+  const memos = [memo];
+  for (const check of memo.checks) {
+    const admission = findCurrent(table, check, viewpoint);
+    if (!admission || admission.value !== undefined) return undefined;
+    memos.push(admission);
+  }
+  for (const used of memos) used.uses += 1;
+  return { value: memo.value, memos };
+}
+
+export class LiveRun {
+  readonly timeMs: number;
+  readonly sharesParts: boolean;
+  /** Set if a limit of nested calls may have had another effect than in a plain query. No memo may then be kept. */
+  hasReachedLimit = false;
+  readonly #options: LiveRunOptions;
+  /** The latest memo of each part that this run has reached. Its checks have admitted the caller. */
+  readonly #reached = new Map<string, Memo>();
+  /** The part that is running. */
+  #recording: Recording | undefined;
+  /** The memory of the values of new memos. */
+  #addedBytes = 0;
+
+  constructor(options: LiveRunOptions) {
+    this.#options = options;
+    this.timeMs = options.viewpoint.timeMs;
+    this.sharesParts = options.sharesParts;
+  }
+
+  /** @throws What the root throws. */
+  resolve(root: Part, runner: PartRunner): Resolved {
+    const ending = this.sharesParts ? this.#reach(root, runner) : this.#run(root, runner, undefined);
+    if (ending.kind === 'threw') throw ending.thrown;
+    const { memo, value } = ending;
+    return { value, memos: [memo, ...memo.checks.map(({ id }) => this.#reached.get(id)!)] };
+  }
+
+  /** Returns or throws the result of a part, as a step of the running one. The caller must not change the value. */
+  use(part: Part, runner: PartRunner): unknown {
+    const ending = this.#reach(part, runner);
+    this.#recording!.steps.add(isAdmission(ending) ? ending.memo.part : ending.memo);
+    if (ending.kind === 'threw') throw ending.thrown;
+    return ending.value;
+  }
+
+  /** Returns the receiver of the running part's reads. */
+  findReads(machine: MachineId): ReadSet | undefined {
+    const memo = this.#recording?.memo;
+    if (!memo) return undefined;
+    memo.reads ??= new Map();
+    if (!memo.reads.has(machine)) memo.reads.set(machine, new ReadSet());
+    return memo.reads.get(machine);
+  }
+
+  noteCaller(): void {
+    this.#recording!.memo.hasReadCaller = true;
+  }
+
+  /** Returns sources that note their use in the running part. */
+  observe(sources: Sources): Sources {
+    const observed: Sources = {
+      entities: sources.entities,
+      now: () => {
+        this.#recording!.memo.hasReadClock = true;
+        return sources.now();
+      },
+      random: () => {
+        this.#recording!.memo.isRandom = true;
+        return sources.random();
+      },
+    };
+    if (sources.fillSecret) {
+      observed.fillSecret = (bytes) => {
+        this.#recording!.memo.isRandom = true;
+        sources.fillSecret!(bytes);
+      };
+    }
+    return observed;
+  }
+
+  #reach(part: Part, runner: PartRunner): Ending {
+    const reached = this.#reached.get(part.id);
+    if (reached && reached.value !== NO_VALUE) return toEnding(reached);
+    const ending = reached ? this.#run(part, runner, undefined) : this.#update(part, runner);
+    this.#reached.set(part.id, ending.memo);
+    return ending;
+  }
+
+  #update(part: Part, runner: PartRunner): Ending {
+    const { table, viewpoint } = this.#options;
+    const current = findCurrent(table, part, viewpoint);
+    if (current && this.#passesAll(current.checks, runner)) {
+      current.uses += 1;
+      return toEnding(current);
+    }
+    const previous = table.find(part, viewpoint.caller) ?? table.find(part, SHARED);
+    return (previous && this.#verify(previous, runner)) ?? this.#run(part, runner, previous);
+  }
+
+  #passesAll(checks: readonly Part[], runner: PartRunner): boolean {
+    return checks.every((check) => isAdmission(this.#reach(check, runner)));
+  }
+
+  /** If nothing differs that `previous` has used, returns a new memo with its value. */
+  #verify(previous: Memo, runner: PartRunner): Ending | undefined {
+    if (previous.state === 'outdated') return undefined;
+    if (previous.hasReadClock && previous.timeMs !== this.timeMs) return undefined;
+    const steps: Step[] = [];
+    for (const step of previous.steps) {
+      const repeated = this.#repeat(step, runner);
+      if (!repeated) return undefined;
+      steps.push(repeated);
+    }
+    const memo = new Memo(previous.part, this.#options.table);
+    memo.inputs = previous.inputs;
+    memo.hasReadCaller = previous.hasReadCaller;
+    memo.hasReadClock = previous.hasReadClock;
+    memo.value = previous.value;
+    memo.version = previous.version;
+    memo.bytes = previous.bytes;
+    this.#finish(memo, steps);
+    return toEnding(memo);
+  }
+
+  /** Returns the step that takes the place of an earlier one; `undefined` if its result may differ. */
+  #repeat(step: Step, runner: PartRunner): Step | undefined {
+    if (!(step instanceof Memo)) return isAdmission(this.#reach(step, runner)) ? step : undefined;
+    // This also works for a step that has thrown, or whose value was evicted.
+    if (isCurrent(step, this.#options.viewpoint) && this.#passesAll(step.checks, runner)) return step;
+    const { memo } = this.#reach(step.part, runner);
+    return memo.version === step.version ? memo : undefined;
+  }
+
+  #run(part: Part, runner: PartRunner, previous: Memo | undefined): Ending {
+    const memo = new Memo(part, this.#options.table);
+    const steps = new Set<Step>();
+    const outer = this.#recording;
+    memo.version = ++versionCount;
+    memo.hasReadCaller = part.kind === 'check' || !this.sharesParts;
+    this.#recording = { memo, steps };
+    let ending: Ending;
+    try {
+      ending = { kind: 'returned', memo, value: runner.runPart(part) };
+    } catch (thrown) {
+      ending = { kind: 'threw', memo, thrown };
+    }
+    rethrowFault(ending.kind === 'threw' ? ending.thrown : undefined);
+    this.#recording = outer;
+    this.#finish(memo, steps);
+    if (ending.kind === 'returned' && !memo.isRandom) this.#keep(memo, ending.value, previous);
+    return ending;
+  }
+
+  /** Sets the members of a memo that include its steps. */
+  #finish(memo: Memo, steps: Iterable<Step>): void {
+    const { maxDepth, viewpoint } = this.#options;
+    let checks: Set<Part> | undefined;
+    memo.steps = [...steps];
+    if (memo.hasReadCaller) memo.caller = viewpoint.caller;
+    if (memo.hasReadClock) memo.timeMs = this.timeMs;
+    for (const step of memo.steps) {
+      for (const check of step instanceof Memo ? step.checks : [step]) (checks ??= new Set()).add(check);
+      if (!(step instanceof Memo)) continue;
+      if (step.caller !== SHARED) memo.caller = step.caller;
+      memo.timeMs ??= step.timeMs;
+      memo.isRandom ||= step.isRandom;
+      memo.height = Math.max(memo.height, step.height + 1);
+    }
+    if (checks) memo.checks = [...checks];
+    // Each run of a rule draws the same numbers.
+    if (memo.part.kind === 'check') memo.isRandom = false;
+    if (memo.height >= maxDepth) this.hasReachedLimit = true;
+  }
+
+  #keep(memo: Memo, value: unknown, previous: Memo | undefined): void {
+    const { kind } = memo.part;
+    if (kind !== 'root') {
+      if (previous && this.#areEqual(previous.value, value)) memo.version = previous.version;
+      memo.bytes = ENTRY_BYTES + (isReference(value) ? measureBytes(value) : getShallowBytes(value));
+    }
+    if (kind === 'nested' && !this.#options.table.cache.hasRoom(this.#addedBytes + memo.bytes)) return;
+    this.#addedBytes += memo.bytes;
+    memo.value = value;
+  }
+
+  #areEqual(one: unknown, other: unknown): boolean {
+    if (!isReference(one) || !isReference(other)) return Object.is(one, other);
+    const { codec } = this.#options;
+    return areEqualBytes(codec.encode(one), codec.encode(other));
+  }
+}
+
+const toEnding = (memo: Memo): Ending => ({ kind: 'returned', memo, value: memo.value });
+
+function isAdmission(ending: Ending): boolean {
+  return ending.kind === 'returned' && ending.memo.part.kind === 'check' && ending.value === undefined;
+}

@@ -1,0 +1,204 @@
+/**
+ * The graph of remembered results. A memo exists for as long as a viewer depends on it, directly or through other
+ * memos. The budget of the caches may take its value earlier. The memo then only passes changes on to its viewers.
+ */
+import type { MachineId } from '../../../protocol/index.js';
+import { type CacheBudget, CacheItem } from '../../../rows/index.js';
+import { type Input, MachineInputs } from './inputs.js';
+import type { ReadSet } from './reads.js';
+
+/** A piece of work whose result can be remembered. */
+export interface Part {
+  /** Parts with the same ID have the same result for one state and one caller. */
+  readonly id: string;
+  /** The result of a `check` of access is `undefined` if it admits the caller, and otherwise describes the refusal. */
+  readonly kind: 'root' | 'nested' | 'check';
+}
+
+/** The memo of a result that a run has used, or a check that has admitted its caller. */
+export type Step = Memo | Part;
+
+/** A memo or a viewer. */
+export interface Dependent {
+  /** Called when a memo that it uses may have another result. */
+  doubt(): void;
+}
+
+/** Takes the place of the caller in a memo that serves each caller whom its checks admit. */
+export const SHARED = '';
+/** Takes the place of a value that is not kept. */
+export const NO_VALUE = Symbol('no value');
+
+const NONE: readonly never[] = [];
+
+/** One run of a part. */
+export class Memo extends CacheItem implements Dependent {
+  readonly part: Part;
+  /** `doubtful` if only one of its steps may have changed, and `outdated` if one of its own inputs has. */
+  state: 'current' | 'doubtful' | 'outdated' = 'current';
+  value: unknown = NO_VALUE;
+  /** If two memos of a part have the same version, they have equal values. */
+  version = 0;
+
+  // All that the run itself has used.
+  /** Becomes {@link inputs} when the memo enters the graph. */
+  reads: Map<MachineId, ReadSet> | undefined;
+  inputs: readonly Input[] = NONE;
+  steps: readonly Step[] = NONE;
+  hasReadCaller = false;
+  hasReadClock = false;
+
+  // These also include its steps.
+  /** The ID of the only caller for whom the value holds, or {@link SHARED}. */
+  caller = SHARED;
+  /** The checks that a caller must pass to receive the value, in the order of the run. */
+  checks: readonly Part[] = NONE;
+  /** The time that the run has seen, if it has read the clock. */
+  timeMs: number | undefined;
+  /** A result with random numbers is never used twice. */
+  isRandom = false;
+  /** An upper bound of the levels of calls below it, without those of {@link checks}. */
+  height = 0;
+
+  /** The number of the last traversal that has reached it. */
+  mark = 0;
+  readonly #table: MemoTable;
+  /** Most memos have one dependent, for which a Set would double their memory. */
+  #dependents: Dependent | Set<Dependent> | undefined;
+
+  constructor(part: Part, table: MemoTable) {
+    super();
+    this.part = part;
+    this.#table = table;
+  }
+
+  /** The first dependent adds the memo and its steps to the graph. The user's code must not be running. */
+  retain(dependent: Dependent): void {
+    const known = this.#dependents;
+    if (known === dependent) return;
+    if (known) {
+      this.#dependents = (known instanceof Set ? known : new Set([known])).add(dependent);
+      return;
+    }
+    this.#dependents = dependent;
+    if (this.reads) this.inputs = this.#table.openInputs(this.reads);
+    this.reads = undefined;
+    for (const input of this.inputs) input.add(this);
+    for (const step of this.steps) if (step instanceof Memo) step.retain(this);
+    if (this.value !== NO_VALUE) this.#table.add(this);
+  }
+
+  /** Reverses {@link retain}. */
+  release(dependent: Dependent): void {
+    const known = this.#dependents;
+    const isLast = known instanceof Set ? known.delete(dependent) && known.size === 0 : known === dependent;
+    if (!isLast) return;
+    this.#dependents = undefined;
+    this.invalidate();
+    this.evict();
+    for (const step of this.steps) if (step instanceof Memo) step.release(this);
+  }
+
+  /** Keeps the steps in the graph, because the next run will probably use most of them. */
+  invalidate(): void {
+    this.doubt();
+    this.state = 'outdated';
+    for (const input of this.inputs) input.remove(this);
+    this.inputs = NONE;
+  }
+
+  doubt(): void {
+    if (this.state !== 'current') return;
+    this.state = 'doubtful';
+    const dependents = this.#dependents;
+    if (dependents instanceof Set) for (const dependent of dependents) dependent.doubt();
+    else dependents?.doubt();
+  }
+
+  evict(): boolean {
+    if (this.value !== NO_VALUE) this.#table.delete(this);
+    this.value = NO_VALUE;
+    return true;
+  }
+}
+
+/** Finds the memos of one replica, by their parts and by their inputs. */
+export class MemoTable {
+  readonly cache: CacheBudget;
+  readonly inputs = new Map<MachineId, MachineInputs>();
+  /** The memos that have a value, by part and caller. */
+  readonly #memos = new Map<string, Map<string, Memo>>();
+
+  constructor(cache: CacheBudget) {
+    this.cache = cache;
+  }
+
+  find({ id }: Part, caller: string): Memo | undefined {
+    return this.#memos.get(id)?.get(caller);
+  }
+
+  /** Evicts the earlier memo of the same part and caller. */
+  add(memo: Memo): void {
+    const { caller, part } = memo;
+    this.find(part, caller)?.evict();
+    const byCaller = this.#memos.get(part.id) ?? new Map<string, Memo>();
+    this.#memos.set(part.id, byCaller.set(caller, memo));
+    // Evicting a root would free nothing, because its viewers keep the value that they have received.
+    if (part.kind !== 'root') this.cache.add(memo);
+  }
+
+  delete(memo: Memo): void {
+    const { caller, part } = memo;
+    const byCaller = this.#memos.get(part.id)!;
+    byCaller.delete(caller);
+    if (byCaller.size === 0) this.#memos.delete(part.id);
+    this.cache.delete(memo);
+  }
+
+  openInputs(reads: ReadonlyMap<MachineId, ReadSet>): readonly Input[] {
+    let inputs: readonly Input[] = NONE;
+    for (const [machine, own] of reads) {
+      if (!this.inputs.has(machine)) this.inputs.set(machine, new MachineInputs());
+      inputs = inputs.concat(this.inputs.get(machine)!.open(own));
+    }
+    return inputs;
+  }
+}
+
+// Estimates of memory.
+const MEMO_BYTES = 320;
+const INPUT_BYTES = 256;
+const EDGE_BYTES = 32;
+const POINTER_BYTES = 8;
+
+let traversalCount = 0;
+
+/** Measures memos together with all that they depend on. Valid until the next footprint is created. */
+export class Footprint {
+  /** The memory that stays after all values are evicted. */
+  bytes = 0;
+  entityCount = 0;
+  readonly #mark = ++traversalCount;
+
+  add(memo: Memo): void {
+    if (memo.mark === this.#mark) return;
+    memo.mark = this.#mark;
+    const { checks, inputs, part, steps } = memo;
+    this.bytes += MEMO_BYTES + part.id.length;
+    this.bytes += EDGE_BYTES * (inputs.length + steps.length) + POINTER_BYTES * checks.length;
+    for (const step of steps) if (step instanceof Memo) this.add(step);
+    for (const input of inputs) {
+      if (input.mark === this.#mark) continue;
+      input.mark = this.#mark;
+      this.bytes += INPUT_BYTES;
+      if (input.isEntity) this.entityCount += 1;
+    }
+  }
+}
+
+/** Releases those of the memos in `before` that `after` lacks. */
+export function releaseUnused(dependent: Dependent, before: readonly Memo[], after: readonly Memo[]): void {
+  const mark = ++traversalCount;
+  for (const memo of after) memo.mark = mark;
+  for (const memo of before) if (memo.mark !== mark) memo.release(dependent);
+}
