@@ -52,6 +52,8 @@ export interface Part
   operate?(stage: Stage): void;
   /** Called when the faults end. */
   finish?(stage: Stage): void;
+  /** Called for each replica of a node, after every event of that node. */
+  stepped?(raft: RaftService): void;
   observe?(event: TraceEvent): void;
   /** Checks the state by itself, so it also applies to a restored cluster. Retried until all work has settled. */
   audit?(client: Cluster, stage: Stage): Promise<void>;
@@ -109,8 +111,9 @@ export class Caller extends MachineClient {
     return this.query(name, args, 'linearizable');
   }
 
-  watch<Result>(name: string): LiveQuery<Result> {
-    return this.liveQueries<Record<string, () => LiveQuery<Result>>>({ [name]: 'session' })[name]!();
+  watch<Result>(name: string, ...args: unknown[]): LiveQuery<Result> {
+    type Twins = Record<string, (...args: unknown[]) => LiveQuery<Result>>;
+    return this.liveQueries<Twins>({ [name]: 'session' })[name]!(...args);
   }
 
   listen(name: string, listener: (value: unknown) => void, ...args: unknown[]): Promise<Unsubscribe> {

@@ -103,6 +103,14 @@ test.each(seeds(1))('transactions are whole, and names stay unique: seed %i', (s
   expectNoViolation(seed, 'transactions unique-keys durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('each live join equals a plain query of its user: seed %i', (seed) =>
+  expectNoViolation(seed, 'live-joins durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
+);
+
+test.each(seeds(1))('live joins follow repairs, releases and splits: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(seed, 'live-joins repairs rollbacks splits nodes=4 maxSplits=1', 'transfer snapshot'),
+);
+
 test.each(seeds(1))('faults and erasures tear no transaction: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(
     seed,

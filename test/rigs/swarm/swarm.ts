@@ -8,6 +8,7 @@
  * - `draws.ts`, `conditions.ts`: the choices of a seed.
  * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
  * - `containment/`: calls that run out of time or memory on single nodes.
+ * - `live/`: random live joins, and their comparison with plain queries.
  * - `fresh-replicas.ts`, `raft/`: the checks of every run. `overlaps.ts` counts which features met.
  * - `refounding.ts`: all disks are emptied while the clients live.
  */
@@ -224,7 +225,12 @@ export class Swarm {
       expectsDivergence: () => this.#parts.some((part) => part.expectsDivergence?.()),
       allows: (change) => (change === 'drain' ? this.#has('drains') : this.#nowMs >= firstSplitMs),
       beginFaults: (stage) => this.#operate(stage),
-      stepped: ({ assembled }) => assembled?.groups.forEach((raft) => this.#fresh.record(raft)),
+      stepped: ({ assembled }) => {
+        for (const raft of assembled?.groups.values() ?? []) {
+          this.#fresh.record(raft);
+          for (const part of this.#parts) part.stepped?.(raft);
+        }
+      },
     };
   }
 

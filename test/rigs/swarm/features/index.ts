@@ -20,6 +20,7 @@ import { libraries } from './libraries.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
 import { linkedRollbacks } from './linked-rollbacks.js';
+import { liveJoins } from './live-joins.js';
 import { liveQueries } from './live-queries.js';
 import { locks } from './locks.js';
 import { maps } from './maps.js';
@@ -74,6 +75,7 @@ export const FEATURES: readonly Feature[] = [
   events,
   namedSubscriptions,
   liveQueries,
+  liveJoins,
   indexes,
   transactions,
   uniqueKeys,

@@ -47,7 +47,7 @@ export const rollbacks: Feature = {
         publish(stage);
         maybeUpgradeNode(stage, draw, 0.5);
         if (active.some(({ rollback }) => rollback)) note();
-        if (draw() < 0.3) switchRelease(stage, draw() < 0.5 ? 'newest' : undefined);
+        if (draw() < 0.3) switchRelease(stage, MACHINE, draw() < 0.5 ? 'newest' : undefined);
       },
       finish(stage) {
         publish(stage);
@@ -71,10 +71,11 @@ function listActive(stage: Stage) {
   );
 }
 
-function switchRelease(stage: Stage, to: 'newest' | undefined): void {
+/** Rolls a machine back to its previous release, or forward to the newest. */
+export function switchRelease(stage: Stage, machine: string, to: 'newest' | undefined): void {
   for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
-    if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(MACHINE))) continue;
-    const { definitions, step } = planRollback(replica, { application: MACHINE, to })[0]!;
+    if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(machine))) continue;
+    const { definitions, step } = planRollback(replica, { application: machine, to })[0]!;
     if (step.from === step.to) continue;
     const { proposer } = groupStatus.node!;
     stage.operator.request(stage.cluster.node(id)!, 'rollback', async () =>

@@ -8,7 +8,6 @@ import {
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Candidate, Replica } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
-import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { listReplicas, type Run } from '../feature.js';
 import { requestAtLeaders } from './leaders.js';
@@ -31,7 +30,9 @@ export function createRepairStep({ count, random }: Run, machine: string) {
   return (stage: Stage, command: Command): void =>
     requestAtLeaders(stage, machine, 'linked repair', async (raft, { proposer, snapshots }) => {
       await snapshots.whenRestored();
-      const proposal = listReplicas(stage).includes(raft) && planRepair(raft, machine, command);
+      const type = raft.machines.get(machine)!.constructor as new () => StateMachine;
+      const isLeading = listReplicas(stage).includes(raft) && raft.isLeader;
+      const proposal = isLeading && planRepair(raft.replica, machine, type, command);
       if (proposal) plans.push({ command, proposal });
       if (plans.length === 0) return;
       const plan = random() < 0.5 ? plans.at(-1)! : choose(random, plans.slice(-KEPT_PLANS));
@@ -43,14 +44,19 @@ export function createRepairStep({ count, random }: Run, machine: string) {
 }
 
 /** Passes a command to a candidate that the replica has not run, and returns the repairs for that difference. */
-function planRepair(raft: RaftService, name: string, command: Command): LinkedRepairProposal | undefined {
-  const { isLeader, machines, replica } = raft;
+export function planRepair(
+  replica: Replica,
+  name: string,
+  type: new () => StateMachine,
+  command: Command,
+): LinkedRepairProposal | undefined {
   // A replay only sees the states between two entries.
-  if (!isLeader || replica.appliedIndex !== replica.visibleIndex) return undefined;
+  if (replica.appliedIndex !== replica.visibleIndex) return undefined;
   const { args, key, method } = command;
+  if (!replica.split.isReady || !replica.split.holdsPartition(key.split('/')[0]!)) return undefined;
   const machine = machineId(name);
   const shadow = new Replica(replica.codec);
-  shadow.register(name, entities(machines.get(name)!.constructor as new () => StateMachine));
+  shadow.register(name, entities(type));
   const { release } = replica.machines.activations.of(machine)!;
   const candidate = new Candidate(shadow, { releases: new Map([[name, release]]) });
   const call = { machine, operation: operationId(method), args: encodeValue([key, ...args]) };

@@ -1,0 +1,101 @@
+/** The live joins of the swarm, on a bare replica: after each entry, every live result must equal a plain query. */
+import { type Random, seededRandom } from 'decoraft/internal/base';
+import { CacheBudget, planRollback, type Replica } from 'decoraft/internal/state-machine';
+import { choose } from 'decoraft/internal/testing';
+import { entities } from 'decoraft/server';
+import { expect, it } from 'vitest';
+import { planRepair } from '../../rigs/swarm/links/linked-repairs.js';
+import { Audience, describeOutcome, listArguments } from '../../rigs/swarm/live/audience.js';
+import { Board, Card, LooseCard, NextCard } from '../../rigs/swarm/live/card.js';
+import { Scenario } from '../../rigs/swarm/live/scenario.js';
+import { interruptAt } from '../../support/interrupt.js';
+import { SEED, seeds } from '../../support/seeds.js';
+import { createErasure } from '../../rigs/swarm/features/erasures.js';
+import { createReplica, SharedLog } from './support.js';
+
+const STEPS = 40;
+const VIEWER_COUNT = 12;
+/** Texts that some result must contain. Otherwise all queries could fail in the same way, and the test would pass. */
+const SITUATIONS = [
+  '"audited"',
+  '"next"',
+  '"entity"',
+  '"roles"',
+  '"PermissionDenied',
+  'may not list',
+  'levels deep',
+  'may read',
+  'only reaches its partition',
+];
+
+it('each live result equals a plain query of its user', () => {
+  const missing = new Set(SITUATIONS);
+  for (const seed of seeds(30, SEED)) {
+    try {
+      for (const result of runSeed(seed)) {
+        for (const text of missing) if (result.includes(text)) missing.delete(text);
+      }
+    } catch (cause) {
+      throw new Error(`DECORAFT_TEST_SEED=${seed} fails`, { cause });
+    }
+  }
+  expect([...missing]).toEqual([]);
+});
+
+/** Yields the text of each result. */
+function* runSeed(seed: number): Generator<string> {
+  const random = seededRandom(seed);
+  const cache = new CacheBudget(choose(random, [0, 10_000, 40_000, 2 ** 26, 2 ** 26]));
+  const replica = createReplica(createMachines(NextCard), { cache });
+  const log = new SharedLog([replica], undefined, createReplica(createMachines(Card)));
+  if (random() < 0.4) lowerLimits(replica, random);
+  if (random() < 0.3) interruptQueries(replica, random);
+  const machines = choose(random, [['cards'], ['cards', 'cards', 'loose', 'board']]);
+  const scenario = new Scenario(random, machines, ['t0', 't0', 't0', 't1']);
+  const audience = new Audience(replica, scenario, random, VIEWER_COUNT);
+  const rareSteps = [
+    () => replica.restore(replica.snapshot()),
+    () => switchRelease(log),
+    () => log.append(createErasure('cards', scenario.drawKey())),
+    () =>
+      log.append(planRepair(replica, 'cards', NextCard, scenario.drawRepair()) ?? { kind: 'advance-time' }),
+  ];
+  for (let step = 0; step < STEPS; step++) {
+    const change = scenario.drawChange();
+    if (random() < 0.08) choose<() => unknown>(random, rareSteps)();
+    else log.call(`${change.machine}.${change.method}`, ...listArguments(change));
+    yield* audience.step().map(describeOutcome);
+  }
+  audience.leave();
+}
+
+function createMachines(card: typeof Card) {
+  return { cards: entities(card), loose: entities(LooseCard), board: new Board() };
+}
+
+/** Lets small plans reach the limits of nested calls. */
+function lowerLimits(replica: Replica, random: Random): void {
+  const { semantics } = replica;
+  const limits = choose(random, [{ maxDepth: 2 }, { maxDepth: 3 }, { maxRead: 2 }, { maxRead: 3 }]);
+  const nestedCalls = { ...semantics.nestedCalls, ...limits };
+  Object.defineProperty(replica, 'semantics', { value: { ...semantics, nestedCalls } });
+}
+
+/** Stops some queries and rules, and gives them another try, as a busy node does. */
+function interruptQueries({ calls: { supervisor } }: Replica, random: Random): void {
+  const runLocal = supervisor.runLocal.bind(supervisor);
+  supervisor.runLocal = (call, body) => {
+    const result = interruptAt(1 + Math.floor(random() * 20), body);
+    return result.kind === 'fault' ? runLocal(call, body) : result;
+  };
+}
+
+/** Activates the release of the cards that is not active. */
+function switchRelease(log: SharedLog): void {
+  for (const to of [1, 'newest'] as const) {
+    const { definitions, step } = planRollback(log.replica, { application: 'cards', to })[0]!;
+    if (step.from === step.to) continue;
+    log.append({ kind: 'agree-machines', onlyFirst: false, machines: definitions, replaces: [step.from] });
+    return;
+  }
+}
