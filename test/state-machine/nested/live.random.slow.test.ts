@@ -47,11 +47,16 @@ function* runSeed(seed: number): Generator<string> {
   const random = seededRandom(seed);
   const cache = new CacheBudget(choose(random, [0, 10_000, 40_000, 2 ** 26, 2 ** 26]));
   const replica = createReplica(createMachines(NextCard), { cache });
-  const log = new SharedLog([replica], undefined, createReplica(createMachines(Card)));
+  const unwatched = createReplica(createMachines(NextCard));
+  const log = new SharedLog([replica, unwatched], undefined, createReplica(createMachines(Card)));
   if (random() < 0.4) lowerLimits(replica, random);
   if (random() < 0.3) interruptQueries(replica, random);
   const machines = choose(random, [['cards'], ['cards', 'cards', 'loose', 'board']]);
-  const scenario = new Scenario(random, machines, ['t0', 't0', 't0', 't1']);
+  const scenario = new Scenario(random, {
+    machines,
+    tenants: ['t0', 't0', 't0', 't1'],
+    clockShare: choose(random, [0, 0.15]),
+  });
   const audience = new Audience(replica, scenario, random, VIEWER_COUNT);
   const rareSteps = [
     () => replica.restore(replica.snapshot()),
@@ -64,13 +69,21 @@ function* runSeed(seed: number): Generator<string> {
     const change = scenario.drawChange();
     if (random() < 0.08) choose<() => unknown>(random, rareSteps)();
     else log.call(`${change.machine}.${change.method}`, ...listArguments(change));
+    if (random() < 0.15) passSecond(replica);
     yield* audience.step().map(describeOutcome);
   }
   audience.leave();
+  expect(replica.stateHash()).toBe(unwatched.stateHash());
 }
 
 function createMachines(card: typeof Card) {
   return { cards: entities(card), loose: entities(LooseCard), board: new Board() };
+}
+
+function passSecond(replica: Replica): void {
+  const timeMs = replica.readClock() + 1_000;
+  replica.readClock = () => timeMs;
+  replica.live.tick();
 }
 
 /** Lets small plans reach the limits of nested calls. */

@@ -38,7 +38,10 @@ export const liveJoins: Feature = {
   needs: ['entities'],
   create(run) {
     const { has, random } = run;
-    const scenario = new Scenario(run.draws.fork('live joins'), ['cards'], ['t0', 't0', 't1', 't2']);
+    const scenario = new Scenario(run.draws.fork('live joins'), {
+      machines: ['cards'],
+      tenants: ['t0', 't0', 't1', 't2'],
+    });
     const oracle = new Oracle(run, scenario);
     const repair = createRepairStep(run, 'cards');
     let isPublished = false;

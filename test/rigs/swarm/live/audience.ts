@@ -3,7 +3,7 @@ import type { Principal } from 'decoraft';
 import type { CheckAccess, Random } from 'decoraft/internal/base';
 import { type Call, machineId, operationId, type Outcome } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { areEqualOutcomes, type Replica, type WatchedResult } from 'decoraft/internal/state-machine';
+import { areEqualOutcomes, type Replica } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { createViolation } from '../feature.js';
 import { type CardCall, type Scenario, VIEWERS } from './scenario.js';
@@ -39,7 +39,7 @@ class Viewer {
   readonly #call: Call;
   readonly #principal: Principal | undefined;
   readonly #onChange = (): void => void (this.isOutdated = true);
-  #result: WatchedResult | undefined;
+  #outcome: Outcome | undefined;
 
   constructor(replica: Replica, view: CardCall, principal: Principal | undefined) {
     const args = new Uint8Array(encodeValue(listArguments(view)));
@@ -51,19 +51,18 @@ class Viewer {
   refresh(): Outcome {
     this.isOutdated = false;
     const result = this.#replica.watch(this.#call, this.#onChange, admit(this.#principal));
-    if (result !== this.#result) this.leave();
-    this.#result = 'unwatch' in result ? result : undefined;
-    this.isOutdated ||= !this.#result;
+    this.#outcome = result.outcome;
+    this.isOutdated ||= result.trackingBytes === undefined;
     checkFresh(this.#replica, this.#call, this.#principal, result.outcome);
     return result.outcome;
   }
 
   check(): void {
-    if (!this.isOutdated) checkFresh(this.#replica, this.#call, this.#principal, this.#result!.outcome);
+    if (!this.isOutdated) checkFresh(this.#replica, this.#call, this.#principal, this.#outcome!);
   }
 
   leave(): void {
-    this.#result?.unwatch(this.#onChange);
+    this.#replica.live.unwatch(this.#onChange);
   }
 }
 

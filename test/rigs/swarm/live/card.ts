@@ -1,18 +1,18 @@
 /** Machines whose queries run random plans, so that they reach each other in every way that `ref` allows. */
 import { type AccessRule, cmd, index, qry, ref, StateMachine, table } from 'decoraft';
 import { getErrorMessage } from 'decoraft/internal/base';
-import { defineOperations } from 'decoraft/internal/state-machine';
+import { defineOperations, getSources } from 'decoraft/internal/state-machine';
 import { defineRelease } from '../../../support/releases.js';
 
-export const CHANGES = ['count', 'tag', 'row', 'link', 'member', 'pass', 'throw', 'destroy'] as const;
-export const OWN_READS = ['number', 'tags', 'row', 'rows', 'caller', 'throw'] as const;
+export const CHANGES = ['count', 'tag', 'row', 'link', 'member', 'rule', 'pass', 'throw', 'destroy'] as const;
+export const OWN_READS = ['number', 'tags', 'row', 'rows', 'size', 'caller', 'throw'] as const;
 export const LOOKUPS = ['page', 'count', 'exists'] as const;
 export const CALLS = ['look', 'look', 'look', 'audit', 'link', 'join'] as const;
 export const MEMBERS = ['ada', 'bob', 'cy'];
 
 /** One read of a query. Each kind only uses some of the other properties. */
 export interface Step {
-  readonly kind: (typeof CALLS | typeof LOOKUPS | typeof OWN_READS)[number];
+  readonly kind: (typeof CALLS | typeof LOOKUPS | typeof OWN_READS)[number] | 'clock';
   readonly machine: string;
   /** By default, the tenant of the caller. */
   readonly tenant?: string;
@@ -29,18 +29,21 @@ export class Board extends StateMachine {
   static override readonly access: typeof StateMachine.access = 'everybody';
   static override readonly roles = ['*'];
   protected number = 0;
+  /** A plan as JSON, whose result the access rule of a card depends on. */
+  protected rule = '[]';
   private link = 0;
   private tags = [0];
   private removed = new Set<string>();
   private rows = table<number, number>();
 
-  @cmd change(kind: (typeof CHANGES)[number], number: number): void {
+  @cmd change(kind: (typeof CHANGES)[number], number: number, plan: Step[] = []): void {
     const member = MEMBERS[number % MEMBERS.length]!;
     if (kind === 'count' || kind === 'throw') this.number += 1;
     if (kind === 'tag') this.tags.splice(0, 2, number % 2, 2);
     if (kind === 'row' && !this.rows.delete(number)) this.rows.set(number, this.number);
     if (kind === 'link') this.link = number;
     if (kind === 'member' && !this.removed.delete(member)) this.removed = new Set([member]);
+    if (kind === 'rule') this.rule = JSON.stringify(plan);
     if (kind === 'pass') ref.asSystem(Card, 'cards', `${this.getTenant()}/${number}`).change('count', 0);
     if (kind === 'throw') throw new Error('rolled back');
     if (kind === 'destroy') this.destroy();
@@ -88,6 +91,11 @@ export class Board extends StateMachine {
         return this.rows.get(number);
       case 'rows':
         return this.rows.range({ limit: 2 });
+      case 'size':
+        return this.rows.size;
+      case 'clock':
+        // In a release, this is `Date.now()`.
+        return 10 ** (Math.floor(getSources().now() / 1_000) % 3);
       case 'caller':
         return this.number % 2 === 0 ? this.context.principal : 'anybody';
       case 'throw':
@@ -125,10 +133,11 @@ const isMember = (user: string, tenant: string): boolean => ref(Card, 'cards', `
 
 /** The key is a tenant, a slash, and a number. Card 0 decides who is a member of the tenant. */
 export class Card extends Board {
-  /** Depends on each of its parameters, and on another entity. */
+  /** Depends on each of its parameters, and on other entities. */
   static override readonly access: AccessRule<Card> = ({ id, roles }, key, card, { method }) => {
     if (method === 'audit') return card.number % 4 !== 3;
     if (key.endsWith('/3') && roles.includes('auditor')) return true;
+    if (JSON.stringify(card.look(JSON.parse(card.rule))).length % 4 === 0) return false;
     return card.admits(id) && isMember(id, card.getTenant());
   };
 
@@ -159,7 +168,7 @@ export class NextCard extends Card {
 export class LooseCard extends Card {}
 
 const OPERATIONS = `
-cmd change(kind: string, number: number): void
+cmd change(kind: string, number: number, plan?: unknown): void
 qry admits(user: string): boolean
 qry look(plan: unknown): unknown
 qry audit(plan: unknown): unknown

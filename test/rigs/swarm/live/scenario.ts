@@ -25,20 +25,31 @@ export interface CardCall {
   readonly args: readonly unknown[];
 }
 
+/** A name that is repeated is drawn more often. */
+interface ScenarioOptions {
+  /** `board` is the single machine. */
+  readonly machines: readonly string[];
+  readonly tenants: readonly string[];
+  /** The share of the steps that read the clock. On a node, a plain query would see a later time. */
+  readonly clockShare?: number;
+}
+
 /** The queries and commands of one seed. The queries consist of a few plans, so that they share many parts. */
 export class Scenario {
   readonly joins: readonly CardCall[];
   readonly pages: readonly CardCall[];
   readonly #random: Random;
+  readonly #clockShare: number;
+  readonly #plans: Step[][] = [];
   readonly #machines: readonly string[];
   readonly #tenants: readonly string[];
 
-  /** @param machines `board` is the single machine. A name that is repeated is drawn more often. */
-  constructor(random: Random, machines: readonly string[], tenants: readonly string[]) {
+  constructor(random: Random, { clockShare = 0, machines, tenants }: ScenarioOptions) {
+    this.#clockShare = clockShare;
     this.#random = random;
     this.#machines = machines;
     this.#tenants = tenants;
-    const plans: Step[][] = [];
+    const plans = this.#plans;
     for (let level = 0; level < LEVELS; level++)
       plans.push(...Array.from({ length: PLANS_PER_LEVEL }, () => this.#drawPlan(plans)));
     this.joins = Array.from({ length: VIEW_COUNT }, () => this.#drawCall('look', choose(random, plans)));
@@ -54,7 +65,8 @@ export class Scenario {
 
   drawChange(): CardCall {
     const kind = choose(this.#random, [...CHANGES, 'count', 'member']);
-    return this.#drawCall('change', kind, choose(this.#random, NUMBERS));
+    const plan = kind === 'rule' ? choose(this.#random, this.#plans) : [];
+    return this.#drawCall('change', kind, choose(this.#random, NUMBERS), plan);
   }
 
   /** Returns a command that changes a single card, and never fails. */
@@ -77,7 +89,7 @@ export class Scenario {
       const kind = choose<Step['kind']>(random, lower.length > 0 ? kinds : [...OWN_READS, ...LOOKUPS]);
       const isCall = CALLS.some((each) => each === kind);
       return {
-        kind,
+        kind: random() < this.#clockShare ? 'clock' : kind,
         machine: choose(random, receivers),
         ...(random() < 0.1 && { tenant: choose(random, this.#tenants) }),
         number: choose(random, NUMBERS),
