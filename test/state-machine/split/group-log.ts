@@ -76,11 +76,11 @@ export class GroupLog {
   }
 
   command(session: SessionId, ...calls: readonly Call[]): void {
-    this.append({ kind: 'command', origin: this.#getOrigin(session), calls });
+    this.append({ kind: 'command', origin: this.getOrigin(session), calls });
   }
 
   subscribe(session: SessionId, key: string): void {
-    this.append({ kind: 'subscribe', origin: this.#getOrigin(session), ...createCall('onPosted', [key]) });
+    this.append({ kind: 'subscribe', origin: this.getOrigin(session), ...createCall('onPosted', [key]) });
   }
 
   /** Begins to copy the upper half of the slots. */
@@ -106,7 +106,7 @@ export class GroupLog {
     }
   }
 
-  #getOrigin(session: SessionId) {
+  getOrigin(session: SessionId) {
     const { lastApplied } = this.replica.sessions.get(session)!;
     return { session, sequence: lastApplied + 1, acknowledged: lastApplied };
   }

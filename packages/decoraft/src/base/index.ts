@@ -95,6 +95,7 @@ export {
   BACKEND_ROLE,
   type CallName,
   type CheckAccess,
+  areEqualPrincipals,
   copyPrincipal,
   EVERY_USER,
   findMissingRole,

@@ -75,6 +75,12 @@ export function copyPrincipal({ actor, id, roles }: LoggedPrincipal): Principal 
   return { id: actor ?? id, roles: hasRoles ? [...roles] : [] };
 }
 
+/** Whether both have the same ID, and the same roles in the same order. */
+export function areEqualPrincipals(one: Principal, other: Principal): boolean {
+  if (one.id !== other.id || one.roles.length !== other.roles.length) return false;
+  return one.roles.every((role, at) => role === other.roles[at]);
+}
+
 export function withoutQuotas(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
   return principal && withAttribution({ id: principal.id, roles: principal.roles }, principal);
 }

@@ -6,6 +6,41 @@ const test = 'test/state-machine/access/nodes.test.ts';
 /** One user reaches what belongs to another. */
 export const USERS: readonly Mutation[] = [
   {
+    name: 'events: a removed user fetches the events that it has not requested in time',
+    test: 'test/state-machine/access/delivery.test.ts',
+    file: 'packages/decoraft/src/host/node/event-delivery.ts',
+    find: 'delivery.isReady && this.#reader',
+    replace: 'delivery.isReady',
+  },
+  {
+    name: 'events: a removed user fetches the events beyond its window',
+    test: 'test/state-machine/access/delivery.test.ts',
+    file: 'packages/decoraft/src/host/node/event-delivery.ts',
+    find: 'delivery.isCaughtUp && delivery.isReady',
+    replace: 'delivery.isCaughtUp',
+  },
+  {
+    name: 'events: a new event takes a backlog to a removed user',
+    test: 'test/state-machine/access/delivery.test.ts',
+    file: 'packages/decoraft/src/host/node/event-delivery.ts',
+    find: 'delivery.isCaughtUp && delivery.isReady',
+    replace: 'delivery.isReady',
+  },
+  {
+    name: 'events: an admission covers the events before it',
+    test: 'test/state-machine/access/delivery.test.ts',
+    file: 'packages/decoraft/src/host/node/event-delivery.ts',
+    find: ' && admission.from <= sent',
+    replace: '',
+  },
+  {
+    name: 'events: an admission covers a token with other roles',
+    test: 'test/state-machine/access/delivery.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/calls/call-checker.ts',
+    find: 'areEqualPrincipals(admitted, caller)',
+    replace: 'areEqualPrincipals(caller, caller)',
+  },
+  {
     name: 'a nearly full node turns the message of a user into a dead letter',
     test: 'test/state-machine/space/users.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',

@@ -7,6 +7,7 @@ import {
   type Deferred,
   getErrorMessageWithoutCode,
   type Logger,
+  type Principal,
 } from '../../base/index.js';
 import {
   type AcknowledgedPosition,
@@ -54,6 +55,10 @@ interface Delivery {
   consumed: number;
   /** Whether the delivery is in the queue of those with events to send. */
   isReady: boolean;
+  /** Whether its last item had all events, and no event has been noted since. */
+  isCaughtUp: boolean;
+  /** The number of the item for which the client was already waiting when the unsent events were noted. */
+  promptItem: number | undefined;
 }
 
 type Ending = Extract<DeliveryNotice, { readonly session: SessionId }>;
@@ -62,8 +67,8 @@ type Item = IteratorResult<Uint8Array, undefined>;
 
 /** The authenticated reader of a stream. */
 interface Subscriber {
-  /** Throws unless it may receive the events of a key. */
-  readonly authorize: (key: string) => void;
+  /** Throws unless it may receive the events of a key. See `CallChecker.checkSubscription`. */
+  readonly authorize: (key: string, admitted?: Principal) => void;
   readonly account: Account | undefined;
 }
 
@@ -156,7 +161,7 @@ export class EventDelivery {
     if (!this.#leading) throw createNotLeadingError();
     const { checker } = this.#replica;
     const subscriber = checkAccess && {
-      authorize: (key: string) => checker.checkSubscription(key, checkAccess),
+      authorize: (key: string, admitted?: Principal) => checker.checkSubscription(key, checkAccess, admitted),
       account,
     };
     const stream = new SessionEventStream(request, this.#replica, this.#streamPort, subscriber);
@@ -327,6 +332,10 @@ function groupByPosition(
  * Streams the events of one session to its client. Stores only positions in the replica's events, so a slow
  * subscriber costs the leader no further memory. Creates each item on demand, when the client has granted
  * credit for it.
+ *
+ * The log runs the access rule for each subscriber just before it publishes an event. A *prompt* event, for which the
+ * client was already waiting, needs no second run: the client cannot tell the wait for its turn from a slow network.
+ * All other events need one, or a user could leave them with the node, and fetch them after losing its access.
  */
 export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> {
   readonly session: SessionId;
@@ -339,8 +348,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** Deliveries with events to send, served in rotation. */
   #ready: Delivery[] = [];
   #endedRecords: SubscriptionEndedRecord[] = [];
-  /** Set after the first item, which confirms the stream even if it is empty. */
-  #hasStarted = false;
+  /** The items so far, with the one being created. The first confirms the stream, even if it is empty. */
+  #itemCount = 0;
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
@@ -369,7 +378,10 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** Must be called when a subscription of the session may have new events. */
   note(subscription: Subscription): void {
     const delivery = this.#deliveries.get(subscription.id) ?? this.#add(subscription);
-    if (delivery) this.#refresh(delivery);
+    if (!delivery) return;
+    this.#refresh(delivery);
+    if (delivery.isCaughtUp && delivery.isReady && this.#reader) delivery.promptItem = this.#itemCount + 1;
+    delivery.isCaughtUp &&= delivery.sent === subscription.topic.end;
   }
 
   /**
@@ -434,21 +446,32 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   get #hasItem(): boolean {
-    return !this.#hasStarted || this.#endedRecords.length > 0 || this.#ready.length > 0;
+    return this.#itemCount === 0 || this.#endedRecords.length > 0 || this.#ready.length > 0;
   }
 
   /** Ends a subscription without permission: token and rules may have changed since it began. */
-  #checkAccess(subscription: Subscription, key = subscription.key): boolean {
+  #checkAccess(subscription: Subscription, key: string, admitted?: Principal): boolean {
     if (!this.#subscriber) return true;
     if (this.#refused.has(subscription)) return false;
     try {
-      this.#subscriber.authorize(key);
+      this.#subscriber.authorize(key, admitted);
       return true;
     } catch (thrown) {
       this.#refused.add(subscription);
       this.notifyEnded(subscription.id, DecoraftError.from(thrown));
       return false;
     }
+  }
+
+  #isPrompt({ promptItem }: Delivery): boolean {
+    return promptItem === this.#itemCount;
+  }
+
+  #checkDelivery(delivery: Delivery): boolean {
+    const { sent, subscription } = delivery;
+    const { admission, key } = subscription;
+    const isDecided = admission && admission.from <= sent && this.#isPrompt(delivery);
+    return this.#checkAccess(subscription, key, isDecided ? admission.principal : undefined);
   }
 
   /** The events of a named subscription have any parameters, so each needs its own permission. */
@@ -461,7 +484,15 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #add(subscription: Subscription): Delivery | undefined {
     if (this.#refused.has(subscription)) return undefined;
     const { id, seen } = subscription;
-    const delivery: Delivery = { subscription, sent: seen, sentBytes: 0, consumed: seen, isReady: false };
+    const delivery: Delivery = {
+      subscription,
+      sent: seen,
+      sentBytes: 0,
+      consumed: seen,
+      isReady: false,
+      isCaughtUp: false,
+      promptItem: undefined,
+    };
     this.#deliveries.set(id, delivery);
     return delivery;
   }
@@ -473,8 +504,10 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   #item(): Uint8Array {
-    this.#hasStarted = true;
-    const account = this.#subscriber?.account;
+    this.#itemCount += 1;
+    // A subscriber that keeps up must not lose its own quota because others publish.
+    const isPrompt = this.#ready.every((delivery) => this.#isPrompt(delivery));
+    const account = isPrompt ? undefined : this.#subscriber?.account;
     const events = account ? account.measure(() => this.#takeRecords()) : this.#takeRecords();
     if (this.#endedRecords.length === 0) return encodeEventRecords(events);
     return encodeEventRecords([...this.#endedRecords.splice(-RECORDS_PER_ITEM), ...events]);
@@ -497,7 +530,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
       if (taken.length >= RECORDS_PER_ITEM || bytes >= BYTES_PER_ITEM) break;
       served += 1;
       if (this.#deliveries.get(delivery.subscription.id) !== delivery) continue;
-      if (!this.#checkAccess(delivery.subscription)) continue;
+      if (!this.#checkDelivery(delivery)) continue;
       while (taken.length < RECORDS_PER_ITEM && bytes < BYTES_PER_ITEM && canSendMore(delivery)) {
         if (!this.#checkNextEvent(delivery)) break;
         const next = takeNext(delivery);
@@ -507,6 +540,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
         if (delivery.subscription.topic instanceof NamedTopic && isLate()) break;
       }
       delivery.isReady = canSendMore(delivery);
+      delivery.isCaughtUp = delivery.sent === delivery.subscription.topic.end;
       if (delivery.isReady) unfinished.push(delivery);
     }
     this.#ready = [...this.#ready.slice(served), ...unfinished];

@@ -153,6 +153,8 @@ export class EntityAccess implements Feature, Guard {
         const principal = sessions.get(subscription.session)?.principal;
         if (principal && !refusals.has(id)) refusals.set(id, this.#isRefused(entity, event, principal));
         if (refusals.get(id)) yield subscription;
+        else if (principal && subscription.admission?.principal !== principal)
+          subscription.admission = { principal, from: topic.end };
       }
     }
   }

@@ -1,4 +1,4 @@
-import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
+import { areEqualPrincipals, type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
 import {
   type Call,
   isIndex,
@@ -127,10 +127,14 @@ export class CallChecker {
     return [newest, active].find((each) => each?.roles.has(operation));
   }
 
-  /** Authorises an existing subscription again. Throws like `checkAccess`. */
-  checkSubscription(key: string, checkAccess: CheckAccess): void {
+  /**
+   * Authorises an existing subscription again. Throws like `checkAccess`.
+   *
+   * @param admitted A principal that the access rule has already admitted. For that caller, only `checkAccess` runs.
+   */
+  checkSubscription(key: string, checkAccess: CheckAccess, admitted?: Principal): void {
     const event = parseEventPrefix(key);
-    this.authorize(event, checkAccess, () => parseEventParameters(key));
+    this.authorize(event, checkAccess, () => parseEventParameters(key), admitted);
     this.#options.features.calls
       .get(event.machine)
       ?.checkSubscription?.(parseEventParameters(key), checkAccess);
@@ -141,6 +145,7 @@ export class CallChecker {
     call: Omit<Call, 'args'>,
     checkAccess: CheckAccess,
     readArguments: () => readonly unknown[],
+    admitted?: Principal,
   ): Principal {
     const { features, machines } = this.#options;
     const { machine, operation: id } = call;
@@ -156,7 +161,7 @@ export class CallChecker {
     if (!keys && !machines.activations.of(machine)?.rolledBackFrom) return caller;
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
-    if (!keys) return caller;
+    if (!keys || (admitted && areEqualPrincipals(admitted, caller))) return caller;
     // The active class decides, because it runs the call: `QueryRunner` checks the query of an index.
     if (!isIndex(active.operations.get(id) ?? operation)) features.guard?.admit(call, caller, readArguments);
     return caller;

@@ -30,7 +30,9 @@ export function parseEventPrefix(key: string): {
   readonly machine: MachineId;
   readonly operation: OperationId;
 } {
-  const [machine, operation] = key.split('/', 2).map(Number);
+  const slash = key.indexOf('/');
+  const machine = Number(key.slice(0, slash));
+  const operation = Number(key.slice(slash + 1, key.indexOf('/', slash + 1)));
   return { machine: machine as MachineId, operation: operation as OperationId };
 }
 

@@ -1,3 +1,4 @@
+import type { Principal } from '../../../base/index.js';
 import {
   compareEventPositions,
   encodeEventBody,
@@ -56,6 +57,11 @@ export class Subscription {
    * The topic's number of the first event that the client has not acknowledged. Only the topic changes it.
    */
   seen: number;
+  /**
+   * The access rule has admitted `principal` at the publication of each event from the number `from` on. Not
+   * replicated, so only the delivery may depend on it.
+   */
+  admission: { readonly principal: Principal; readonly from: number } | undefined;
 
   constructor(id: SubscriptionId, session: SessionId, topic: Topic, seen: number) {
     this.id = id;
