@@ -484,6 +484,7 @@ it('every alert has a test', () => {
 it('every query of the dashboard returns data', async (context) => {
   const world = await startWithJobs();
   await backUp(world);
+  onTestFinished(world.counter.live.current().subscribe(() => undefined));
   const recording = await new Recording().scrape(world, 3, () =>
     Promise.all([world.counter.add(1), world.cluster.pass(300)]),
   );

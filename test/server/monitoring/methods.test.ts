@@ -1,17 +1,22 @@
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { PATIENT, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
 import { ClubClient } from '../../state-machine/access/generated/club.client.js';
-import { Club } from '../../state-machine/access/generated/operations.js';
+import { Club, Invitations } from '../../state-machine/access/generated/operations.js';
+import { InvitationsClient } from '../../state-machine/access/generated/invitations.client.js';
+import { collect } from '../../support/streams.js';
 import { parseMetrics } from './promtool.js';
 
 async function start() {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ machines: { clubs: entities(Club) } }, ['a']);
+  await cluster.startAll({ machines: { clubs: entities(Club), invitations: new Invitations() } }, ['a']);
   const signIn = async (id: string) => {
     const { client } = await cluster.connect({ token: await cluster.createToken(id) });
-    return { club: ClubClient.entities(client, 'clubs', PATIENT).get('chess') };
+    return {
+      club: ClubClient.entities(client, 'clubs', PATIENT).get('chess'),
+      invitations: new InvitationsClient(client, 'invitations', PATIENT),
+    };
   };
   /** Returns the values of a metric by their labels, without the group and the built-in machines. */
   const read = async (name: string): Promise<Record<string, number>> => {
@@ -44,4 +49,20 @@ it('counts and times commands, queries and access rules separately', async () =>
   const longest = await read('method_max_duration_seconds');
   expect(longest['clubs read qry']).toBe(total['clubs read qry']);
   expect(longest['clubs access rule']).toBeLessThan(total['clubs access rule']!);
+});
+
+it('shows the viewers and runs of a live query, and whether they share a result', async () => {
+  const { ada, bob, read } = await start();
+  await ada.club.say('one');
+  const views = [ada, bob]
+    .flatMap(({ club, invitations }) => [club.live.read(), invitations.live.mine()])
+    .map(collect);
+  await expect.poll(() => views.flat(), POLL).toHaveLength(4);
+  await ada.club.say('two');
+  await expect.poll(() => views.flat(), POLL).toHaveLength(6);
+  expect(await read('method_viewers')).toEqual({ 'clubs read live': 2, 'invitations mine live': 2 });
+  expect(await read('method_results')).toEqual({ 'clubs read live': 1, 'invitations mine live': 2 });
+  const runs = await read('method_runs_total');
+  expect(runs).toMatchObject({ 'clubs read live': 2, 'invitations mine live': 2 });
+  expect(runs).not.toHaveProperty('clubs read qry');
 });

@@ -95,7 +95,7 @@ it.each(['alone', 'with a new event'])(
   { tags: 'slow' },
   async (way) => {
     const { acknowledgeFirst, passTurn, read, run } = await start();
-    for (let count = 0; count < WINDOW_EVENTS; count++) run(WRITE);
+    for (let count = 0; count < WINDOW_EVENTS; count += 256) run(...Array<Call>(256).fill(WRITE));
     for (let count = 0; count < WINDOW_EVENTS;) count += (await read()).length;
     const item = read();
     run(WRITE);

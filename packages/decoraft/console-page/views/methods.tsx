@@ -61,35 +61,35 @@ const METHOD: Column<MethodRow> = [
     </>
   ),
 ];
-const RUNS: Column<MethodRow> = ['Runs', 'number tight stacked', ({ count }) => formatNumber(count)];
-const RATE: Column<MethodRow> = ['Runs/s', 'number tight stacked', ({ rate }) => formatNumber(rate)];
+const RUNS: Column<MethodRow> = ['Runs', 'count fit stacked', ({ count }) => formatNumber(count)];
+const RATE: Column<MethodRow> = ['Runs/s', 'count fit stacked', ({ rate }) => formatNumber(rate)];
 
 const COLUMNS: readonly Column<MethodRow>[] = [
   METHOD,
   [
     'Share',
-    'number tight stacked',
+    'count fit stacked',
     ({ share }) => (share === undefined ? '–' : <b>{formatNumber(100 * share)} %</b>),
   ],
-  ['Total', 'number tight stacked', ({ totalMs }) => formatDuration(totalMs)],
+  ['Total', 'count fit stacked', ({ totalMs }) => formatDuration(totalMs)],
   RUNS,
   RATE,
-  ['Trend', 'tight optional', ({ rates }) => <Sparkline rates={rates} />],
-  ['Mean', 'number tight stacked', ({ meanMs }) => formatDuration(meanMs)],
-  ['p99', 'number tight stacked', formatP99],
-  ['Max', 'number tight stacked', ({ maxMs }) => formatDuration(maxMs)],
+  ['Trend', 'fit optional', ({ rates }) => <Sparkline rates={rates} />],
+  ['Mean', 'count fit stacked', ({ meanMs }) => formatDuration(meanMs)],
+  ['p99', 'count fit stacked', formatP99],
+  ['Max', 'count fit stacked', ({ maxMs }) => formatDuration(maxMs)],
   [
     'Errors',
-    'number tight stacked',
+    'count fit stacked',
     ({ failures }) => <span class={failures ? 'bad' : 'muted'}>{formatNumber(failures)}</span>,
   ],
 ];
 
 const LIVE_COLUMNS: readonly Column<MethodRow>[] = [
   METHOD,
-  ['Sharing', 'large bare', ({ live }) => <Sharing {...live!} />],
-  ['Viewers', 'number tight stacked', ({ live }) => formatNumber(live?.viewers)],
-  ['Results', 'number tight stacked', ({ live }) => formatNumber(live?.results)],
+  ['Sharing', 'fit bare', ({ live }) => <Sharing {...live!} />],
+  ['Viewers', 'count fit stacked', ({ live }) => formatNumber(live?.viewers)],
+  ['Results', 'count fit stacked', ({ live }) => formatNumber(live?.results)],
   RUNS,
   RATE,
 ];
@@ -156,13 +156,13 @@ export function Methods(props: ViewProps) {
       {missing.length > 0 && (
         <p class="bad">The figures lack the nodes that do not respond: {missing.join(', ')}.</p>
       )}
-      <Table source={source} rows={rows} getKey={getKey} columns={COLUMNS} class="methods">
+      <Table source={source} rows={rows} getKey={getKey} columns={COLUMNS} class="flexible">
         No method has run in this period. <a href={`#call/${group.name}`}>Call one</a>.
       </Table>
       {liveRows.length > 0 && (
         <>
           <h2>Live queries</h2>
-          <Table rows={liveRows} getKey={getKey} columns={LIVE_COLUMNS} />
+          <Table rows={liveRows} getKey={getKey} columns={LIVE_COLUMNS} class="flexible" />
         </>
       )}
     </>

@@ -129,11 +129,13 @@ export class ConsoleService extends RpcService {
     const { meters, ports, replica } = this.#getGroup(group);
     const methods: MethodRecord[] = [];
     const machines = new Set(Array.from(replica.machines.registered(), ({ name }) => name));
+    const watched = new Map(replica.live.listMethods().map(({ where, ...counts }) => [where, counts]));
     for (const { count, duration, failures, kind, machine, method } of meters.listMethods()) {
       if (!machines.has(machine)) continue;
       const name = `${machine}.${method}`;
       const { buckets, maxMs, sumMs: totalMs } = duration;
-      methods.push({ name, kind, count, failures, totalMs, maxMs, buckets });
+      const live = kind === 'live' ? watched.get(name) : undefined;
+      methods.push({ name, kind, count, failures, totalMs, maxMs, live, buckets });
     }
     for (const [path, duration] of this.#options.server.statistics().durations) {
       if (path.startsWith('decoraft.')) continue;

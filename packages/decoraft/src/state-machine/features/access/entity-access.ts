@@ -58,7 +58,7 @@ export class EntityAccess implements Feature, Guard {
     )
       return;
     const getId = (): string => `${call.machine} ${call.operation} ${key}`;
-    queries.admit(describeRule(instances.read(key), key, caller), getId, () => {
+    queries.admit(describeRule(instances.read(key), key, caller), 'access', getId, () => {
       // After an interrupted try, the entity has another instance.
       const entity = instances.read(key);
       this.#checkAlone({ machine: entity, key, method }, { principal: caller, isLogged: false });

@@ -11,7 +11,7 @@ import type { UserCalls } from '../execution/user-calls.js';
 /** Returns the observer of a method, for metrics. */
 export type FindObserver = (
   kind: RunKind,
-  machine: RegisteredMachine,
+  machine: Pick<RegisteredMachine, 'name'>,
   method: string,
 ) => CommandObserver | undefined;
 

@@ -21,16 +21,17 @@ import type { ValueCodec } from '../../api/machine.js';
 import { detachError, toErrorOutcome } from '../common/entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
-import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features } from '../registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
+import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, LiveRoot, WatchedResult } from '../live/live-results.js';
 import type { PartRunner } from '../live/live-run.js';
 import type { Part } from '../live/memos.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
+import type { CommandObserver } from '../execution/running-command.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../state/bugs.js';
 import { findLineOfWrite } from '../../state/read-only/read-only-run.js';
@@ -39,6 +40,7 @@ export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
   readonly calls: UserCalls;
   readonly checker: CallChecker;
+  readonly dispatcher: MachineDispatcher;
   readonly live: LiveResults;
   readonly machines: MachineRegistry;
   readonly features: Features;
@@ -56,6 +58,14 @@ interface Query {
   /** Returns new objects for each run, because a query may change its arguments. */
   readonly readArguments: () => readonly unknown[];
   readonly principal: Principal | undefined;
+}
+
+/** The remembered parts of a query or rule may run again without it. Their time must still count for it. */
+interface LiveObservers {
+  /** For a query: measures all the work for one result. */
+  readonly whole?: CommandObserver | undefined;
+  /** For a rule, whose own runs the guard measures: measures each part that runs alone. */
+  readonly parts?: CommandObserver | undefined;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -80,7 +90,10 @@ export class QueryRunner {
     const args = bound.readNew(parsed);
     const { instances, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
-    if (isIndex(operation)) return codec.encode(this.#openIndex(bound, args, principal)());
+    if (isIndex(operation)) {
+      const list = this.#openIndex(bound, args, principal);
+      return measure(bound.observer, () => codec.encode(list()));
+    }
     const unused = [args];
     const readArguments = (): readonly unknown[] => unused.pop() ?? bound.readNew(parsed);
     const key = instances.keys && String(args[0]);
@@ -134,13 +147,15 @@ export class QueryRunner {
    * Runs an access rule for a call that has just arrived, within the limits of a call. For a live query, an admission is
    * remembered until something changes that the rule has read.
    *
+   * @param name `access`, or the name of the index that has the rule.
    * @param id Identifies all that the rule receives, except for the principal and the state.
    * @param check Throws if the rule refuses.
    */
-  admit(rule: UserCall, id: () => string, check: () => void): void {
-    const { calls, live } = this.#options;
-    if (live.isWatching) this.#resolve({ kind: 'check', id: `admit ${id()}` }, rule, check);
-    else calls.runLocal(rule, check);
+  admit(rule: UserCall, name: string, id: () => string, check: () => void): void {
+    const { calls, dispatcher, live } = this.#options;
+    if (!live.isWatching) return calls.runLocal(rule, check);
+    const parts = dispatcher.findObserver('rule', rule.machine, name);
+    this.#resolve({ kind: 'check', id: `admit ${id()}` }, rule, check, { parts });
   }
 
   /**
@@ -166,7 +181,7 @@ export class QueryRunner {
       if (!method || !isIndex(method)) continue;
       const getId = () =>
         `${machine === active} ${active.id} ${method.id} ${bytesToKey(codec.encode(range))}`;
-      this.admit(rule, getId, () =>
+      this.admit(rule, method.name, getId, () =>
         this.withRules({ machine, isLogged: false, principal }, (rules) =>
           features.guard?.check({ machine, method, range }, rules),
         ),
@@ -177,16 +192,7 @@ export class QueryRunner {
   }
 
   #runMeasured(query: Query): Uint8Array {
-    const { observer } = query.bound;
-    const machine = query.bound.instances.read(query.key);
-    let result: Uint8Array | undefined;
-    observer?.started();
-    try {
-      result = this.#runMethod(machine, query);
-      return result;
-    } finally {
-      observer?.ended(!result);
-    }
+    return measure(query.bound.observer, () => this.#runMethod(query));
   }
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
@@ -208,12 +214,14 @@ export class QueryRunner {
           ? toKeptOutcome(codec.encode(list()))
           : this.#runWatched({ bound, key, readArguments: () => bound.read(args), principal });
       const part: Part = { kind: 'root', id: `root ${machine.id} ${operation.id} ${bytesToKey(args)}` };
-      return this.#resolve(part, describeCommand(bound, key, args, { principal }), run) as Outcome;
+      return this.#resolve(part, describeCommand(bound, key, args, { principal }), run, {
+        whole: bound.liveObserver,
+      }) as Outcome;
     });
   }
 
   /** Returns the result of `run`, or a remembered one. */
-  #resolve(part: Part, call: UserCall, run: () => unknown): unknown {
+  #resolve(part: Part, call: UserCall, run: () => unknown, observers: LiveObservers): unknown {
     const { calls, live, machines } = this.#options;
     const { method, principal } = call;
     const enter: LiveRoot['enter'] = (work) => {
@@ -222,12 +230,16 @@ export class QueryRunner {
         this.withRules(root, (nested) =>
           work({
             runPart: (each) =>
-              each === part ? run() : nested.runQuery(() => (nested as PartRunner).runPart(each)),
+              each === part
+                ? run()
+                : measure(observers.parts, () => nested.runQuery(() => (nested as PartRunner).runPart(each))),
           }),
         ),
       );
     };
-    return live.resolve({ where: method, part, principal, enter });
+    const enterMeasured: LiveRoot['enter'] = (work) =>
+      measure(observers.whole, () => enter(work), hasErrorOutcome);
+    return live.resolve({ where: method, part, principal, enter: enterMeasured });
   }
 
   #runWatched(query: Query): Outcome {
@@ -235,7 +247,7 @@ export class QueryRunner {
     const { id, isTransactional } = query.bound.machine;
     const run = (): Outcome => {
       try {
-        return toKeptOutcome(this.#runMeasured(query));
+        return toKeptOutcome(this.#runMethod(query));
       } catch (thrown) {
         // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
         if (isBuilding(thrown)) throw thrown;
@@ -245,8 +257,9 @@ export class QueryRunner {
     return isTransactional ? run() : live.run!.findReads(id)!.collectKeys(run);
   }
 
-  #runMethod(machine: RegisteredMachine, { bound, principal, readArguments }: Query): Uint8Array {
+  #runMethod({ bound, key, principal, readArguments }: Query): Uint8Array {
     const { codec, live, nesting, rows, tables } = this.#options;
+    const machine = bound.instances.read(key);
     const nested = new NestedCalls(nesting, { machine, isLogged: false, principal });
     const call: InstanceReader<Uint8Array> = (self, run) => {
       try {
@@ -273,6 +286,26 @@ export class QueryRunner {
     }
   }
 }
+
+/** A run has failed if it throws, or if `isError` accepts its result. */
+function measure<Result>(
+  observer: CommandObserver | undefined,
+  run: () => Result,
+  isError?: (result: Result) => boolean,
+): Result {
+  let hasFailed = true;
+  observer?.started();
+  try {
+    const result = run();
+    hasFailed = isError?.(result) ?? false;
+    return result;
+  } finally {
+    observer?.ended(hasFailed);
+  }
+}
+
+const hasErrorOutcome = ({ value }: { readonly value: unknown }): boolean =>
+  (value as Outcome | undefined)?.kind === 'error';
 
 /** The error of a client's query is not replicated, so it can name the line of a refused write. */
 function addLineOfWrite(thrown: unknown): unknown {
