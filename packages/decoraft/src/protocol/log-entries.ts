@@ -55,6 +55,7 @@ export type Proposal =
   | ExpireSessionsProposal
   | SubscribeProposal
   | UnsubscribeProposal
+  | WithdrawProposal
   | AcknowledgeEventsProposal
   | StateCheckProposal
   | StateHashesProposal
@@ -80,7 +81,8 @@ export type ClientProposal =
   | OpenSessionProposal
   | CloseSessionProposal
   | SubscribeProposal
-  | UnsubscribeProposal;
+  | UnsubscribeProposal
+  | WithdrawProposal;
 
 /** Identifies a request by its session and number. */
 export interface RequestId {
@@ -155,6 +157,15 @@ export interface UnsubscribeProposal {
   readonly kind: 'unsubscribe';
   readonly origin: RequestId;
   readonly subscription: SubscriptionId;
+}
+
+/**
+ * Takes the place of a request whose outcome is unknown to its client. If that request has run, the reply is its
+ * reply. Otherwise the reply is the error `Cancelled`, and the request can no longer run.
+ */
+interface WithdrawProposal {
+  readonly kind: 'withdraw';
+  readonly origin: RequestId;
 }
 
 /** Proposed by the leader: events that clients have seen since the last such entry. */
@@ -307,6 +318,7 @@ const CLIENT_KIND = {
   'close-session': 3,
   subscribe: 5,
   unsubscribe: 6,
+  withdraw: 23,
 } as const satisfies Record<ClientProposal['kind'], number>;
 
 /** Continues {@link CLIENT_KIND} with the kinds that only nodes need. */
@@ -360,6 +372,9 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       return writer.finish();
     case 'close-session':
       return writer.u53(proposal.session).finish();
+    case 'withdraw':
+      writeOrigin(writer, proposal.origin);
+      return writer.finish();
     case 'unsubscribe':
       writeOrigin(writer, proposal.origin);
       return writer.u53(proposal.subscription).finish();
@@ -481,6 +496,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       return { kind, session: reader.u53() as SessionId };
     case 'expire-sessions':
       return { kind, sessions: readMany(reader, () => reader.u53() as SessionId) };
+    case 'withdraw':
+      return { kind, origin: readOrigin(reader) };
     case 'unsubscribe':
       return { kind, origin: readOrigin(reader), subscription: reader.u53() as SubscriptionId };
     case 'events-seen':

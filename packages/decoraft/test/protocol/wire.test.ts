@@ -47,6 +47,7 @@ const proposals: readonly Proposal[] = [
   { kind: 'command', origin, calls: [{ machine, operation, args }] },
   { kind: 'subscribe', origin, machine, operation, args },
   { kind: 'unsubscribe', origin, subscription },
+  { kind: 'withdraw', origin },
   { kind: 'open-session', timeoutMs: 30_000 },
   { kind: 'close-session', session },
   { kind: 'expire-sessions', sessions: [session, 8 as SessionId] },

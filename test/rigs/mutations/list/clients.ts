@@ -58,6 +58,14 @@ export const CLIENTS: readonly Mutation[] = [
     replace: '    command.mayHaveHappened ||= isTransient(error) && mayBeInLog(error) && false;\n',
   },
   {
+    name: 'a withdrawal ignores the earlier attempts of its command',
+    test: 'test/client/refused-retries.test.ts',
+    point: 'C39',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: 'this.sessions.once(proposal.origin, () => reply(WITHDRAWN_OUTCOME))',
+    replace: 'reply(WITHDRAWN_OUTCOME)',
+  },
+  {
     name: 'error replies are not cached for retries',
     test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C39',

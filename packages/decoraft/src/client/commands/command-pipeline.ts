@@ -1,5 +1,6 @@
 import {
   afterEventLoopTurn,
+  amendError,
   createRefusal,
   DecoraftError,
   getDetail,
@@ -303,6 +304,7 @@ export class CommandPipeline {
       sequence: first.sequence,
       acknowledged: this.#acknowledged,
     };
+    if (first.isWithdrawing) return encodeClientProposal({ kind: 'withdraw', origin });
     try {
       return encodeClientProposal(
         first.createProposal?.(origin) ?? {
@@ -364,6 +366,8 @@ export class CommandPipeline {
     this.#routeFailures = 0;
     this.#overload = undefined;
     window.grow();
+    if (command.isWithdrawing && reply.outcome.kind === 'error' && reply.outcome.code === 'Cancelled')
+      return this.#reject(command, amendError(command.refusal!, { mayHaveHappened: false }));
     this.#settle(command);
     this.#options.onReply(command, reply);
   }
@@ -373,7 +377,7 @@ export class CommandPipeline {
     const error = DecoraftError.from(thrown);
     // Permanent errors are rejections before anything was logged.
     command.mayHaveHappened ||= isTransient(error) && mayBeInLog(error);
-    if (command.refusal) return this.#refuse(command, command.refusal);
+    if (command.refusal && !command.isWithdrawing) return this.#refuse(command, command.refusal);
     const { window } = this.#options;
     if (!this.#mayRetry(command, number)) return;
     command.lastError = error;
@@ -461,10 +465,18 @@ export class CommandPipeline {
     if (this.#hasUnsent && !this.#isClosed && !this.#expiry) this.#recover(this.#sentUpTo + 1, error);
   }
 
-  /** Waits for the other attempts: while one is in flight, the outcome would be `Indeterminate`. */
+  /**
+   * Handles a permanent error, which says nothing about the other attempts. Waits for those in flight. If one has
+   * ended without a response, withdraws the command: the reply then tells whether it has run.
+   */
   #refuse(command: PendingCommand, error: DecoraftError): void {
-    command.refusal = error;
-    this.#rejectUnlessInFlight(command, command.createFailedError(error));
+    command.refusal ??= error;
+    if (command.inFlight > 0) return;
+    const canWithdraw = !command.isWithdrawing && !this.#expiry && !this.#isClosed;
+    if (!command.mayHaveHappened || !canWithdraw)
+      return this.#reject(command, command.createFailedError(error));
+    command.isWithdrawing = true;
+    this.#recover(command.sequence);
   }
 
   #rejectUnlessInFlight(command: PendingCommand, error: DecoraftError): void {
@@ -493,7 +505,7 @@ export class CommandPipeline {
 
 /** Whether `next` may follow `previous` in one batch. */
 function canFollow(previous: PendingCommand, next: PendingCommand): boolean {
-  if (previous.createProposal || next.createProposal) return false;
+  if (!previous.isBatchable || !next.isBatchable) return false;
   const isConsecutive = next.sequence === previous.sequence + 1;
   return isConsecutive && isSameMetadata(previous.options.metadata, next.options.metadata);
 }

@@ -59,8 +59,10 @@ export class PendingCommand {
   /** True if a finished attempt may have reached a log. */
   mayHaveHappened = false;
   lastError: DecoraftError | undefined;
-  /** The permanent error of an attempt that has overtaken earlier ones, which may still succeed. */
+  /** The permanent error of an attempt. Earlier attempts may have succeeded, or may still succeed. */
   refusal: DecoraftError | undefined;
+  /** Whether further attempts send a withdrawal instead, to find out if {@link refusal} is the outcome. */
+  isWithdrawing = false;
   /** Resolved, rejected or cancelled: later replies are ignored. */
   isSettled = false;
   /** Removes the listener from its signal. */
@@ -87,6 +89,11 @@ export class PendingCommand {
   /** `machine.method`, for messages. */
   get what(): string {
     return `${this.call.machine}.${this.call.name}`;
+  }
+
+  /** Whether its next attempt may share a request with other commands. */
+  get isBatchable(): boolean {
+    return !this.createProposal && !this.isWithdrawing;
   }
 
   /** Returns a copy for another group or session. This command must never settle its caller. */
@@ -161,7 +168,10 @@ export class PendingCommand {
 export function createCommandError(what: string, options: CallOptions, outcome: RetryOutcome): DecoraftError {
   const { kind, lastError: cause, mayHaveHappened } = outcome;
   if (mayHaveHappened) {
-    const reason = kind === 'timedOut' ? `no response ${describeTimeLimit(options)}` : 'a retry was rejected';
+    const reason =
+      kind === 'timedOut'
+        ? `no response ${describeTimeLimit(options)}`
+        : `a retry was rejected${describeCause(cause)}`;
     const message = `${what}: ${reason}; it may have been applied, so check before you call it again`;
     return new DecoraftError('Indeterminate', message, { cause });
   }

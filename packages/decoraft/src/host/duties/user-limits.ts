@@ -127,11 +127,11 @@ export class SessionQuotas {
         return append({ ...proposal, timeoutMs });
       });
     }
-    if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return append(proposal);
+    if (!('origin' in proposal) || proposal.kind === 'unsubscribe') return append(proposal);
     const { origin } = proposal;
     if (isRetry(replica, proposal, count)) return append(proposal);
     this.#checkKeptBytes(request, own, origin);
-    if (proposal.kind === 'command') return append(proposal);
+    if (proposal.kind !== 'subscribe') return append(proposal);
     let held = 0;
     for (const { id } of own) held += replica.subscriptions.getWeight(id);
     const amount = getWeight(proposal.args.length);

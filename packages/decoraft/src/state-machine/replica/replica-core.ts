@@ -46,6 +46,7 @@ import {
   EMPTY_OUTCOME,
   type LogEntry,
   toErrorOutcome,
+  WITHDRAWN_OUTCOME,
 } from './common/entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
 import { assertNeedsNoKeys, EntityIndexes } from './indexes/entity-indexes.js';
@@ -708,6 +709,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
             notices.length === 0 && this.features.ownership.hasHandedOver ? MAY_HAVE_MOVED : EMPTY_OUTCOME,
           );
         });
+      case 'withdraw':
+        return this.sessions.once(proposal.origin, () => reply(WITHDRAWN_OUTCOME));
       case 'events-seen':
         for (const { position, subscriptions } of proposal.places) {
           for (const id of subscriptions) this.subscriptions.acknowledge(id, position);

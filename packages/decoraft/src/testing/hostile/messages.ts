@@ -89,6 +89,7 @@ export class HostileMessages {
       () => ({ kind: 'unsubscribe', origin: this.#drawOrigin(1), subscription: this.#drawSubscription() }),
       () =>
         this.#pick<Proposal>(
+          { kind: 'withdraw', origin: this.#drawOrigin(1) },
           { kind: 'close-session', session: this.#drawSession() },
           { kind: 'expire-sessions', sessions: [this.#drawId() as SessionId] },
           { kind: 'configure', onlyFirst: false, limits: { sessions: 1 } },

@@ -218,6 +218,14 @@ export class ApplyEffects {
 /** The outcome of an entry without a result. */
 export const EMPTY_OUTCOME: Outcome = { kind: 'value', value: NO_BYTES };
 
+/** The outcome of a request that its client has withdrawn before it ran. */
+export const WITHDRAWN_OUTCOME: Outcome = {
+  kind: 'error',
+  code: 'Cancelled',
+  message: 'the client has withdrawn this request',
+  data: NO_BYTES,
+};
+
 /** Converts an error to an outcome; the same on every replica. */
 export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome & { readonly kind: 'error' } {
   // A suspended call has no outcome yet.
