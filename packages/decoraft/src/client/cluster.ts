@@ -252,6 +252,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#memberRefresher = new MemberRefresher({ clock, random, refresh });
     this.#memberRefresher.start();
     this.#monitor = new ConnectionMonitor({
+      clock,
       pool,
       nodes: this.#nodes,
       closed: this.#closing.signal,

@@ -109,6 +109,8 @@ export const GROUP_METHOD = {
    * ones.
    */
   watch: 'watch',
+  /** Unary, between servers: returns the number of `live` streams. See `ViewerBalance`. */
+  viewers: 'viewers',
   /**
    * Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. Responds with
    * the session's timeout. See {@link CONFIRM_SESSION}.

@@ -7,6 +7,22 @@ import { readMany } from './read-many.js';
 /** The largest encoded arguments of a live query. A node keeps them in memory. */
 export const MAX_LIVE_ARGUMENT_BYTES = 16_384;
 
+/** The first item of a stream. */
+interface LiveOpening {
+  readonly id: number;
+  /** If the stream breaks, its client waits for a random part of this time before it opens another one. */
+  readonly spreadMs: number;
+}
+
+export function encodeLiveOpening({ id, spreadMs }: LiveOpening): Uint8Array {
+  return new ByteWriter().u53(id).u32(spreadMs).finish();
+}
+
+export function decodeLiveOpening(bytes: Uint8Array): LiveOpening {
+  const reader = new ByteReader(bytes);
+  return { id: reader.u53(), spreadMs: reader.u32() };
+}
+
 export interface WatchRequest {
   /** The first item of the stream. */
   readonly stream: Uint8Array;

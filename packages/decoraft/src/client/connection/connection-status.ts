@@ -1,5 +1,4 @@
-import type { DecoraftError } from '../../base/index.js';
-import { onAbort } from '../../base/index.js';
+import { type Clock, type DecoraftError, onAbort, sleep } from '../../base/index.js';
 import type { ChannelPool } from '../../rpc/index.js';
 import type { Login } from './login.js';
 import type { NodeRouter } from './nodes.js';
@@ -25,6 +24,7 @@ export interface StatusChange {
 }
 
 export interface ConnectionMonitorOptions {
+  readonly clock: Clock;
   readonly pool: ChannelPool;
   readonly nodes: NodeRouter;
   readonly login: Login | undefined;
@@ -75,11 +75,12 @@ export class ConnectionMonitor {
     void this.#reconnect();
   }
 
-  /** Retries without a delay of its own: the pool limits how often each address is dialled. */
+  /** Needs no delay between its attempts: the pool limits how often each address is dialled. */
   async #reconnect(): Promise<void> {
     if (this.#isReconnecting) return;
     this.#isReconnecting = true;
-    const { closed, nodes } = this.#options;
+    const { clock, closed, nodes } = this.#options;
+    if (nodes.returnDelayMs > 0) await sleep(clock, nodes.returnDelayMs, closed);
     while (!closed.aborted && !nodes.isConnected) await nodes.toAny(closed).catch(() => undefined);
     this.#isReconnecting = false;
   }

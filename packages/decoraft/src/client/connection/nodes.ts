@@ -47,6 +47,8 @@ export interface Route {
  */
 export class NodeRouter {
   onLeaderConfirmed: ((address: string) => void) | undefined;
+  /** How long the client waits after it has lost its last connection, unless a call needs one. See `LiveOpening`. */
+  returnDelayMs = 0;
   readonly #configured: readonly string[];
   readonly #pool: ChannelPool;
   readonly #clock: Clock;
@@ -285,6 +287,37 @@ export class NodeRouter {
 
   async #findOtherRoute(leader: string, signal: AbortSignal | undefined): Promise<Route> {
     return { ...(await this.toAny(signal)), insteadOf: leader };
+  }
+
+  /**
+   * Returns a random one of the configured nodes, so that clients with equal addresses spread over all of them.
+   *
+   * @param previous A node to avoid.
+   * @param triesLost Whether to dial a node whose last connection has failed. It may have restarted.
+   */
+  async toRandom(
+    { closed, random }: { readonly closed: AbortSignal; readonly random: Random },
+    previous: string | undefined,
+    triesLost: boolean,
+  ): Promise<Route> {
+    const usable = this.#inService(this.#configured).filter(
+      (address) => address !== previous && !this.#isSilent(address),
+    );
+    const candidates = usable.filter((address) => triesLost || !this.#pool.lastError(address));
+    if (this.#configured.length === 1 || candidates.length === 0) return this.toAny(closed);
+    const draw = (addresses: readonly string[]) => addresses[Math.floor(random() * addresses.length)];
+    const chosen = draw(candidates)!;
+    try {
+      return this.#getConnected(chosen) ?? (await this.#limitAttempt(this.to(chosen, closed)));
+    } catch {
+      const connected = draw(usable.filter((address) => this.#getConnected(address)));
+      return connected === undefined ? this.toAny(closed) : this.to(connected, closed);
+    }
+  }
+
+  /** Closes a connection that a load balancer has passed to `member`, if only a new one can reach another node. */
+  leave({ address, channel }: Route, member: string): void {
+    if (this.#configured.length === 1 && toBareAddress(address) !== member) channel.closeWhenIdle();
   }
 
   /** Returns the next connected node in rotation, or the first to which a connection succeeds. */

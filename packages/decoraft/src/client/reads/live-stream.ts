@@ -1,12 +1,15 @@
 import {
   backoff,
   DecoraftError,
+  getDetail,
   getErrorMessage,
   hasCode,
   isOutOfService,
   NO_BYTES,
+  onAbort,
   retry,
   sleep,
+  type Timer,
   type Wait,
 } from '../../base/index.js';
 import {
@@ -14,6 +17,7 @@ import {
   isBuilding,
   type Call,
   type Consistency,
+  decodeLiveOpening,
   decodeLiveUpdates,
   decodeResponse,
   encodeQuery,
@@ -45,6 +49,8 @@ import type { LiveSink, RunningQuery } from './live-query.js';
 
 /** The pause before a query that has exceeded a quota is sent again. */
 const REFUSED_RETRY_MS = 2_000;
+/** How long a query may lack a node during a planned move before it is `stale`. */
+const MAX_MOVE_MS = 1_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 
 /** A live query with subscribers. */
@@ -58,7 +64,7 @@ interface Watch {
   /** Changes with every request, so that results of earlier requests are ignored. */
   id: number;
   /** The last value as it was encoded. The next one may be a delta to it. */
-  received?: Uint8Array;
+  received?: Uint8Array | undefined;
 }
 
 /** Runs all live queries of a connection over one stream, and moves them to another node when it ends. */
@@ -74,6 +80,8 @@ export class LiveStream {
   #lastId = 0;
   #isRunning = false;
   #failures = 0;
+  /** The wait after the open stream breaks: see `LiveOpening`. */
+  #returnDelayMs = 0;
   #wake: (() => void) | undefined;
 
   constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>) {
@@ -128,39 +136,71 @@ export class LiveStream {
   async #run(): Promise<void> {
     const { nodes, ports } = this.#caller;
     this.#isRunning = true;
+    let previous: string | undefined;
+    /** Set while the queries move at the request of their node. They stay `live` until it fires. */
+    let moving: Timer | undefined;
     while (this.#unsent.size > 0) {
       const ended = new AbortController();
       let route: Route | undefined;
       let failure: unknown;
       try {
         // The leader's address may be the only alternative to a node that keeps failing.
-        route = await (this.#failures % 4 === 3 ? nodes.toLeader(ports.closed) : nodes.toAny(ports.closed));
+        route = await (this.#failures % 4 === 3
+          ? nodes.toLeader(ports.closed)
+          : nodes.toRandom(ports, previous, moving !== undefined));
         await this.#follow(route, ended.signal);
       } catch (thrown) {
         failure = thrown;
       }
       ended.abort();
+      moving?.cancel();
+      moving = undefined;
+      previous = route?.address;
       for (const watch of this.#sent.values()) this.#request(watch);
+      for (const watch of this.#unsent) watch.args.allowAdaptations();
       this.#removed = [];
-      if (!failure) continue;
-      // A reset takes the queries away from this stream, so that they do not fail.
-      if (hasCode(failure, 'ClusterMismatch')) await this.#caller.verifyCluster();
-      if (route) nodes.noteError(route.address, getErrorMessage(failure));
-      if (route && isOutOfService(failure))
-        nodes.noteOutOfService(route.address, DecoraftError.from(failure));
-      const isTemporary =
-        isTransient(failure) ||
-        isOutOfService(failure) ||
-        isServiceMissing(failure) ||
-        isTokenRefused(failure);
-      for (const watch of Array.from(this.#unsent)) {
-        watch.args.allowAdaptations();
-        if (isTemporary) watch.store.markStale();
-        else fail(watch.store, failure);
-      }
-      await sleep(ports.clock, backoff(this.#failures++, BACKOFF, ports.random), ports.closed);
+      const member = getDetail(failure, 'movesFrom');
+      if (route && typeof member === 'string') moving = this.#startMove(route, member);
+      else if (failure) await this.#handleFailure(failure, route);
     }
+    moving?.cancel();
     this.#isRunning = false;
+  }
+
+  /** Returns a timer that marks the queries as stale for which the next node has not sent a value. */
+  #startMove(route: Route, member: string): Timer {
+    const { nodes, ports } = this.#caller;
+    nodes.leave(route, member);
+    for (const watch of this.#unsent) watch.received = undefined;
+    return ports.clock.after(MAX_MOVE_MS, () => {
+      for (const { received, store } of [...this.#unsent, ...this.#sent.values()])
+        if (!received) store.markStale();
+    });
+  }
+
+  /** Resolves when the next attempt is due. */
+  async #handleFailure(failure: unknown, route: Route | undefined): Promise<void> {
+    const { nodes, ports } = this.#caller;
+    // A reset takes the queries away from this stream, so that they do not fail.
+    if (hasCode(failure, 'ClusterMismatch')) await this.#caller.verifyCluster();
+    if (route) nodes.noteError(route.address, getErrorMessage(failure));
+    if (route && isOutOfService(failure)) nodes.noteOutOfService(route.address, DecoraftError.from(failure));
+    const isTemporary =
+      isTransient(failure) || isOutOfService(failure) || isServiceMissing(failure) || isTokenRefused(failure);
+    for (const watch of Array.from(this.#unsent)) {
+      if (isTemporary) watch.store.markStale();
+      else fail(watch.store, failure);
+    }
+    const backoffMs = backoff(this.#failures++, BACKOFF, ports.random);
+    // The other viewers of the node have lost their streams too. A change of the queries ends the extra wait.
+    const changed = new AbortController();
+    this.#wake = () => changed.abort();
+    const removeListener = onAbort(ports.closed, this.#wake);
+    await sleep(ports.clock, backoffMs, ports.closed);
+    if (this.#returnDelayMs > 0 && this.#unsent.size > 0)
+      await sleep(ports.clock, this.#returnDelayMs, changed.signal);
+    removeListener();
+    this.#returnDelayMs = 0;
   }
 
   /** Resolves when no query is left, and rejects when the stream or a request fails. */
@@ -185,7 +225,8 @@ export class LiveStream {
 
   /** Sends one request at a time, so that additions and removals keep their order. */
   async #sendChanges({ channel }: Route, stream: Uint8Array, signal: AbortSignal): Promise<void> {
-    const { ports, seen, service } = this.#caller;
+    const { nodes, ports, seen, service } = this.#caller;
+    const returnDelayMs = ports.random() * decodeLiveOpening(stream).spreadMs;
     // A new stream would run all queries again, so only the refused request is repeated.
     const getDelayMs = (thrown: unknown, number: number): number | undefined => {
       const error = DecoraftError.from(thrown);
@@ -195,6 +236,8 @@ export class LiveStream {
     while (!signal.aborted && this.#unsent.size + this.#sent.size > 0) {
       if (this.#unsent.size + this.#removed.length === 0) {
         this.#failures = 0;
+        this.#returnDelayMs = returnDelayMs;
+        nodes.returnDelayMs = returnDelayMs;
         await new Promise<void>((resolve) => (this.#wake = resolve));
         continue;
       }

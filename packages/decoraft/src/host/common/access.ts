@@ -66,6 +66,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   memberDisk: 'node',
   memberStatus: 'node',
   checkMembership: 'node',
+  viewers: 'node',
   noSpace: 'node',
   deliver: 'node',
   queryStep: 'node',

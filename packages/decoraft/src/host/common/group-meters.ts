@@ -85,6 +85,8 @@ export class GroupMeters {
   readonly eventLoopDelay = new DurationHistogram();
   pendingProposals = 0;
   failedProposals = 0;
+  /** The streams of live queries, as of the last maintenance: see `ViewerBalance`. */
+  liveStreams = 0;
   /** The commands that wait before the log, and those that were refused after that wait: see `LogBudget`. */
   waitingCommands = 0;
   refusedCommands = 0;

@@ -46,6 +46,7 @@ import { addReadDetour } from './read-detour.js';
 import { RepairService } from './repair-service.js';
 import { SessionSequencer } from './session-sequencer.js';
 import { SplitService } from './split-service.js';
+import { ViewerBalance } from './viewer-balance.js';
 
 export interface GroupServiceOptions {
   readonly host: GroupHost;
@@ -105,13 +106,15 @@ export class GroupService implements Service {
       repairs,
     });
     const commands = new CommandService({ ...options, forwarder, upgrades, checks });
-    const live = new LiveQueryService(host, this.#queries, admission);
+    const balance = new ViewerBalance(host, service, this.#queries);
+    const live = new LiveQueryService(host, this.#queries, admission, balance);
     const removal = new RemovalCheck(host, service);
     const rollbacks = new Rollbacks(host, service);
     duties.add(
       { leadershipChanged: () => sequencer.forgetAll() },
       commands,
       live,
+      balance,
       unloadOldReleases(ports.clock),
       completeMemberChanges,
       new InitialLimitsProposer(options.limits),
@@ -200,6 +203,7 @@ export class GroupService implements Service {
       },
       ...repairs.methods,
       ...live.methods,
+      balance.method,
       ...rollbacks.methods,
       createPauseMethod(host, upgrades),
       createMachineRemovalMethod(host),

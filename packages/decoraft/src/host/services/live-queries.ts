@@ -3,18 +3,12 @@
  * They run again when their client can take another item, so a slow client skips values and causes no
  * backlog.
  */
+import { createRefusal, DecoraftError, NO_BYTES, onAbort, type Timer } from '../../base/index.js';
 import {
-  ByteReader,
-  ByteWriter,
-  createRefusal,
-  DecoraftError,
-  NO_BYTES,
-  onAbort,
-  type Timer,
-} from '../../base/index.js';
-import {
+  decodeLiveOpening,
   decodeQuery,
   decodeWatchRequest,
+  encodeLiveOpening,
   encodeLiveUpdates,
   encodeResponse,
   getWeight,
@@ -32,6 +26,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { type Budget, LiveStream, MAX_LIVE_QUERIES } from './live-stream.js';
 import type { QueryService } from './query-service.js';
+import type { ViewerBalance } from './viewer-balance.js';
 
 /** How often permissions, the clock and the node's contact with a leader are checked. */
 const CHECK_MS = 1_000;
@@ -41,6 +36,7 @@ export class LiveQueryService implements Duty {
   readonly methods: readonly Method[];
   readonly #host: GroupHost;
   readonly #queries: QueryService;
+  readonly #balance: ViewerBalance;
   readonly #streams = new Map<number, LiveStream>();
   readonly #budget: Budget;
   #lastStream = 0;
@@ -48,9 +44,15 @@ export class LiveQueryService implements Duty {
   /** Runs only while there are streams. */
   #timer: Timer | undefined;
 
-  constructor(host: GroupHost, queries: QueryService, { reads }: AdmissionControllers) {
+  constructor(
+    host: GroupHost,
+    queries: QueryService,
+    { reads }: AdmissionControllers,
+    balance: ViewerBalance,
+  ) {
     this.#host = host;
     this.#queries = queries;
+    this.#balance = balance;
     this.#budget = { weight: 0 };
     this.methods = [
       { kind: 'stream', name: GROUP_METHOD.live, handle: (_, call) => this.#open(call) },
@@ -91,10 +93,13 @@ export class LiveQueryService implements Duty {
     this.#scheduleCheck();
     const end = (): void => this.#end(id, createEndedError());
     const removeListener = onAbort(call.signal, end);
+    const { spreadMs } = this.#balance;
+    const removeViewer = this.#balance.add((error) => this.#end(id, error));
     try {
-      yield new ByteWriter().u53(id).finish();
+      yield encodeLiveOpening({ id, spreadMs });
       for (;;) yield await stream.nextItem();
     } finally {
+      removeViewer();
       removeListener();
       end();
     }
@@ -109,7 +114,7 @@ export class LiveQueryService implements Duty {
   }
 
   async #watch({ added, query, removed, stream: id }: WatchRequest, call: CallContext): Promise<Uint8Array> {
-    const stream = this.#streams.get(new ByteReader(id).u53());
+    const stream = this.#streams.get(decodeLiveOpening(id).id);
     if (stream?.context.connection.id !== call.connection.id) throw createEndedError();
     for (const each of removed) stream.remove(each);
     if (added.length === 0) return NO_BYTES;
