@@ -16,6 +16,7 @@ const sourcesByDirectory = {
     '.',
     `!${LEDGER}`,
     '../bench/application',
+    '../bench/online',
     '../bench/rpc',
     '../bench/state',
     '../examples/!(shop)/src',

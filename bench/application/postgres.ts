@@ -22,14 +22,14 @@ const SETTINGS = [
   '--plan_cache_mode=force_generic_plan',
 ];
 
-/** Also installs the client `pg`. Returns the version of the server. */
-export function installPostgres(): string {
+/** Also installs the client `pg`, for the package in `folder`. Returns the version of the server. */
+export function installPostgres(folder = import.meta.dirname): string {
   if (!findFolder()) {
     if (spawnSync('micromamba', ['--version']).error)
       throw new Error('`initdb` is not on the PATH; install micromamba, or `apt-get install postgresql`');
     run('micromamba', 'create', '-qy', '-p', CONDA, '--override-channels', '-c', 'conda-forge', 'postgresql');
   }
-  return installFromNpm(() => join(findFolder()!, 'postgres'), import.meta.dirname);
+  return installFromNpm(() => join(findFolder()!, 'postgres'), folder);
 }
 
 /** Starts `count` servers, and returns the URL of the primary. */

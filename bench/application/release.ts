@@ -1,30 +1,29 @@
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
 
-/** The marketplace as a user deploys it. Unlike fixtures, released machines pay for their guards. */
+/** An application as a user deploys it. Unlike fixtures, released machines pay for their guards. */
 export class Release {
-  readonly project = new Project(
-    Object.fromEntries(
-      ['market.machine.ts', 'node.ts'].map((file) => [
-        file,
-        readFileSync(join(import.meta.dirname, file), 'utf8'),
-      ]),
-    ),
-  );
+  readonly project: Project;
   /** The path of the bundled `node.ts`. */
   program = '';
+  #buildCount = 0;
 
-  constructor() {
+  /** @param source The file with its classes, below `bench/`. Its folder also has a `node.ts`. */
+  constructor(source = 'application/market.machine.ts') {
+    const paths = [source, join(source, '../node.ts')].map((path) => join(import.meta.dirname, '..', path));
+    this.project = new Project(
+      Object.fromEntries(paths.map((path) => [basename(path), readFileSync(path, 'utf8')])),
+    );
     process.on('exit', () => this.project.remove());
   }
 
   /** Releases the current sources of the project. */
   async build(): Promise<this> {
-    await this.project.decoraft('release market.machine.ts');
-    this.program = await this.project.bundle('node.ts', 'release');
+    await this.project.decoraft('release *.machine.ts');
+    this.program = await this.project.bundle('node.ts', `release-${++this.#buildCount}`);
     return this;
   }
 

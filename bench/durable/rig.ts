@@ -32,6 +32,11 @@ export class Rig implements AsyncDisposable {
     process.on('exit', this.#remove);
   }
 
+  /** The IDs of the processes, in the order of their start. */
+  get pids(): readonly number[] {
+    return Array.from(this.#exits.keys(), ({ pid }) => pid!);
+  }
+
   start(
     [program, ...args]: Command,
     variables: Record<string, string> = {},
@@ -86,10 +91,10 @@ export class Rig implements AsyncDisposable {
     };
   }
 
-  /** Polls until `find` returns a result. Throws if a process exits first. */
+  /** Polls until `find` returns a result. Throws if a process exits by itself first. */
   until<Result>(what: string, find: () => Promise<Result | false | undefined>): Promise<Result> {
     return until(what, () => {
-      const exited = [...this.#exits.keys()].find(({ exitCode }) => exitCode !== null);
+      const exited = [...this.#exits.keys()].find(({ exitCode, killed }) => exitCode !== null && !killed);
       if (exited) throw new Error(`${exited.spawnargs.join(' ')} has exited`);
       return find();
     }).catch((error: unknown) => {
