@@ -1,5 +1,5 @@
 import type { Principal, StateMachine } from 'decoraft';
-import type { LoggedPrincipal } from 'decoraft/internal/base';
+import type { CheckAccess, LoggedPrincipal } from 'decoraft/internal/base';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -39,6 +39,22 @@ export const unwrap = (outcome: Outcome): unknown =>
 export function toCall(target: string, args: readonly unknown[]) {
   const [machine = '', method = ''] = target.split('.');
   return createCall(method, args, machineId(machine));
+}
+
+/** Starts a live query of a user. Like a node, the viewer only runs its query again after a notification. */
+export function view(replica: Replica, user: string, target: string, args: readonly unknown[]) {
+  const principal = toUser(user);
+  const checkAccess: CheckAccess = Object.assign(() => principal, { principal });
+  let isOutdated = true;
+  let value: unknown;
+  const onChange = (): void => void (isOutdated = true);
+  const read = (): unknown => {
+    if (isOutdated) value = unwrap(replica.watch(toCall(target, args), onChange, checkAccess).outcome);
+    isOutdated = false;
+    return value;
+  };
+  read();
+  return { read, leave: () => replica.live.unwatch(onChange) };
 }
 
 /** One log, which several replicas apply. The first one gives the results. */

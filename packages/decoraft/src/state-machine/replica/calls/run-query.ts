@@ -230,7 +230,7 @@ export class QueryRunner {
         this.withRules(root, (nested) =>
           work({
             runPart: (each) =>
-              each === part
+              each.id === part.id
                 ? run()
                 : measure(observers.parts, () => nested.runQuery(() => (nested as PartRunner).runPart(each))),
           }),

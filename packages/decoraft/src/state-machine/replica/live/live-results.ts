@@ -12,7 +12,7 @@
  *
  * - `reads.ts` records what a part reads and what a command writes, and `inputs.ts` matches the two.
  * - `memos.ts` passes a change on to the viewers, and frees the memos that none of them needs.
- * - `live-run.ts` decides which parts must run again.
+ * - `viewpoint.ts` finds the memos that hold for a caller, and `live-run.ts` decides which parts must run again.
  */
 import { areEqualBytes, type Principal, type RowKey } from '../../../base/index.js';
 import type { MachineId, Outcome } from '../../../protocol/index.js';
@@ -21,9 +21,10 @@ import type { ValueCodec } from '../../api/machine.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { MachineInputs } from './inputs.js';
-import { findResolved, LiveRun, type PartRunner, type Resolved, type Viewpoint } from './live-run.js';
+import { LiveRun, type PartRunner } from './live-run.js';
 import { type Dependent, Footprint, type Memo, MemoTable, type Part, releaseUnused } from './memos.js';
 import { EXISTENCE, type InstanceObserver } from './reads.js';
+import { type Resolved, Viewpoint } from './viewpoint.js';
 
 interface LiveGroup extends SemanticsSource {
   readonly codec: ValueCodec;
@@ -142,10 +143,11 @@ export class LiveResults {
    * A remembered part skips the limits of nested calls. If a plain query could have reached one of them, the root runs
    * once more without remembered parts, and so has exactly the result of that query.
    */
-  resolve(root: LiveRoot): unknown {
+  resolve(given: LiveRoot): unknown {
+    const root = { ...given, part: this.#table.findPart(given.part.id) ?? given.part };
     this.#update!.viewer.where = root.where;
-    const viewpoint = { caller: identify(root.principal), timeMs: this.#timeMs };
-    const shared = findResolved(this.#table, root.part, viewpoint) ?? this.#run(root, viewpoint, true);
+    const viewpoint = new Viewpoint(this.#table, root.principal, this.#timeMs);
+    const shared = viewpoint.findResolved(root.part) ?? this.#run(root, viewpoint, true);
     if (shared && this.#follow(shared)) return shared.value;
     const own = this.#run(root, viewpoint, false)!;
     this.#follow(own);
@@ -261,15 +263,6 @@ export class LiveResults {
     const inputs = this.#viewers.size > 0 ? this.#table.inputs.get(machine) : undefined;
     return inputs?.isEmpty ? undefined : inputs;
   }
-}
-
-const callerIds = new WeakMap<Principal, string>();
-
-/** Returns the same text for callers that no rule or query can tell apart. */
-function identify(principal: Principal | undefined): string {
-  if (!principal) return 'unchecked';
-  if (!callerIds.has(principal)) callerIds.set(principal, JSON.stringify(principal));
-  return callerIds.get(principal)!;
 }
 
 /** Whether two results are equal, byte by byte. */

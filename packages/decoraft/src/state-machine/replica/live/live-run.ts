@@ -19,6 +19,7 @@ import { getShallowBytes, measureBytes } from '../../state/memory.js';
 import { isReference } from '../../state/object-graph.js';
 import { Memo, type MemoTable, NO_VALUE, type Part, SHARED, type Step } from './memos.js';
 import { ReadSet } from './reads.js';
+import type { Resolved, Viewpoint } from './viewpoint.js';
 
 /** The memory of an entry in the table of memos. */
 const ENTRY_BYTES = 64;
@@ -28,12 +29,6 @@ export interface PartRunner {
   runPart(part: Part): unknown;
 }
 
-/** The caller and the moment for which a result must hold. */
-export interface Viewpoint {
-  readonly caller: string;
-  readonly timeMs: number;
-}
-
 export interface LiveRunOptions {
   readonly codec: ValueCodec;
   readonly table: MemoTable;
@@ -41,12 +36,6 @@ export interface LiveRunOptions {
   readonly maxDepth: number;
   /** If false, the root makes its nested calls like a plain query, and its result is for this caller only. */
   readonly sharesParts: boolean;
-}
-
-/** The result of a root, with its memo and then one memo for each of its checks. */
-export interface Resolved {
-  readonly value: unknown;
-  readonly memos: readonly Memo[];
 }
 
 /** The result of a part. Errors are not remembered, but the caller depends on the reads that have led to them. */
@@ -61,31 +50,6 @@ interface Recording {
 
 let versionCount = 0;
 
-function isCurrent(memo: Memo, { timeMs }: Viewpoint): boolean {
-  return memo.state === 'current' && (memo.timeMs === undefined || memo.timeMs === timeMs);
-}
-
-function findCurrent(table: MemoTable, part: Part, viewpoint: Viewpoint): Memo | undefined {
-  const own = table.find(part, viewpoint.caller);
-  if (own && isCurrent(own, viewpoint)) return own;
-  const shared = table.find(part, SHARED);
-  return shared && isCurrent(shared, viewpoint) ? shared : undefined;
-}
-
-/** Returns the result of a root if that needs no code of the user. This is the way of most viewers. */
-export function findResolved(table: MemoTable, root: Part, viewpoint: Viewpoint): Resolved | undefined {
-  const memo = findCurrent(table, root, viewpoint);
-  if (!memo) return undefined;
-  const memos = [memo];
-  for (const check of memo.checks) {
-    const admission = findCurrent(table, check, viewpoint);
-    if (!admission || admission.value !== undefined) return undefined;
-    memos.push(admission);
-  }
-  for (const used of memos) used.uses += 1;
-  return { value: memo.value, memos };
-}
-
 export class LiveRun {
   readonly timeMs: number;
   readonly sharesParts: boolean;
@@ -93,7 +57,9 @@ export class LiveRun {
   hasReachedLimit = false;
   readonly #options: LiveRunOptions;
   /** The latest memo of each part that this run has reached. Its checks have admitted the caller. */
-  readonly #reached = new Map<string, Memo>();
+  readonly #reached = new Map<Part, Memo>();
+  /** The parts that the table lacks, by ID. */
+  readonly #newParts = new Map<string, Part>();
   /** The part that is running. */
   #recording: Recording | undefined;
   /** The memory of the values of new memos. */
@@ -110,12 +76,14 @@ export class LiveRun {
     const ending = this.sharesParts ? this.#reach(root, runner) : this.#run(root, runner, undefined);
     if (ending.kind === 'threw') throw ending.thrown;
     const { memo, value } = ending;
-    return { value, memos: [memo, ...memo.checks.map(({ id }) => this.#reached.get(id)!)] };
+    return { value, memos: [memo, ...memo.checks.map((check) => this.#reached.get(check)!)] };
   }
 
   /** Returns or throws the result of a part, as a step of the running one. The caller must not change the value. */
   use(part: Part, runner: PartRunner): unknown {
-    const ending = this.#reach(part, runner);
+    const known = this.#options.table.findPart(part.id) ?? this.#newParts.get(part.id);
+    if (!known) this.#newParts.set(part.id, part);
+    const ending = this.#reach(known ?? part, runner);
     this.#recording!.steps.add(isAdmission(ending) ? ending.memo.part : ending.memo);
     if (ending.kind === 'threw') throw ending.thrown;
     return ending.value;
@@ -157,21 +125,21 @@ export class LiveRun {
   }
 
   #reach(part: Part, runner: PartRunner): Ending {
-    const reached = this.#reached.get(part.id);
+    const reached = this.#reached.get(part);
     if (reached && reached.value !== NO_VALUE) return toEnding(reached);
     const ending = reached ? this.#run(part, runner, undefined) : this.#update(part, runner);
-    this.#reached.set(part.id, ending.memo);
+    this.#reached.set(part, ending.memo);
     return ending;
   }
 
   #update(part: Part, runner: PartRunner): Ending {
-    const { table, viewpoint } = this.#options;
-    const current = findCurrent(table, part, viewpoint);
+    const { viewpoint } = this.#options;
+    const current = viewpoint.findCurrent(part);
     if (current && this.#passesAll(current.checks, runner)) {
       current.uses += 1;
       return toEnding(current);
     }
-    const previous = table.find(part, viewpoint.caller) ?? table.find(part, SHARED);
+    const previous = viewpoint.findLatest(part);
     return (previous && this.#verify(previous, runner)) ?? this.#run(part, runner, previous);
   }
 
@@ -204,7 +172,7 @@ export class LiveRun {
   #repeat(step: Step, runner: PartRunner): Step | undefined {
     if (!(step instanceof Memo)) return isAdmission(this.#reach(step, runner)) ? step : undefined;
     // This also works for a step that has thrown, or whose value was evicted.
-    if (isCurrent(step, this.#options.viewpoint) && this.#passesAll(step.checks, runner)) return step;
+    if (this.#options.viewpoint.isCurrent(step) && this.#passesAll(step.checks, runner)) return step;
     const { memo } = this.#reach(step.part, runner);
     return memo.version === step.version ? memo : undefined;
   }
@@ -232,19 +200,22 @@ export class LiveRun {
   /** Sets the members of a memo that include its steps. */
   #finish(memo: Memo, steps: Iterable<Step>): void {
     const { maxDepth, viewpoint } = this.#options;
-    let checks: Set<Part> | undefined;
+    const checks = new Set<Part>();
     memo.steps = [...steps];
     if (memo.hasReadCaller) memo.caller = viewpoint.caller;
     if (memo.hasReadClock) memo.timeMs = this.timeMs;
     for (const step of memo.steps) {
-      for (const check of step instanceof Memo ? step.checks : [step]) (checks ??= new Set()).add(check);
-      if (!(step instanceof Memo)) continue;
+      if (!(step instanceof Memo)) {
+        checks.add(step);
+        continue;
+      }
+      for (const check of step.checks) checks.add(check);
       if (step.caller !== SHARED) memo.caller = step.caller;
       memo.timeMs ??= step.timeMs;
       memo.isRandom ||= step.isRandom;
       memo.height = Math.max(memo.height, step.height + 1);
     }
-    if (checks) memo.checks = [...checks];
+    if (checks.size > 0) memo.checks = [...checks];
     // Each run of a rule draws the same numbers.
     if (memo.part.kind === 'check') memo.isRandom = false;
     if (memo.height >= maxDepth) this.hasReachedLimit = true;

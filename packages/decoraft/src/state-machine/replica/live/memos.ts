@@ -85,6 +85,7 @@ export class Memo extends CacheItem implements Dependent {
     this.reads = undefined;
     for (const input of this.inputs) input.add(this);
     for (const step of this.steps) if (step instanceof Memo) step.retain(this);
+    this.#table.retainPart(this.part);
     if (this.value !== NO_VALUE) this.#table.add(this);
   }
 
@@ -96,6 +97,7 @@ export class Memo extends CacheItem implements Dependent {
     this.#dependents = undefined;
     this.invalidate();
     this.evict();
+    this.#table.releasePart(this.part);
     for (const step of this.steps) if (step instanceof Memo) step.release(this);
   }
 
@@ -126,32 +128,50 @@ export class Memo extends CacheItem implements Dependent {
 export class MemoTable {
   readonly cache: CacheBudget;
   readonly inputs = new Map<MachineId, MachineInputs>();
-  /** The memos that have a value, by part and caller. */
-  readonly #memos = new Map<string, Map<string, Memo>>();
+  /** One object for each ID, because objects are much faster as keys than long texts. */
+  readonly #parts = new Map<string, { readonly part: Part; memoCount: number }>();
+  /** The memos that have a value, by caller. */
+  readonly #memos = new Map<string, Map<Part, Memo>>();
 
   constructor(cache: CacheBudget) {
     this.cache = cache;
   }
 
-  find({ id }: Part, caller: string): Memo | undefined {
-    return this.#memos.get(id)?.get(caller);
+  findPart(id: string): Part | undefined {
+    return this.#parts.get(id)?.part;
+  }
+
+  retainPart(part: Part): void {
+    const known = this.#parts.get(part.id);
+    if (known) known.memoCount += 1;
+    else this.#parts.set(part.id, { part, memoCount: 1 });
+  }
+
+  releasePart({ id }: Part): void {
+    const known = this.#parts.get(id)!;
+    known.memoCount -= 1;
+    if (known.memoCount === 0) this.#parts.delete(id);
+  }
+
+  findMemos(caller: string): ReadonlyMap<Part, Memo> | undefined {
+    return this.#memos.get(caller);
   }
 
   /** Evicts the earlier memo of the same part and caller. */
   add(memo: Memo): void {
     const { caller, part } = memo;
-    this.find(part, caller)?.evict();
-    const byCaller = this.#memos.get(part.id) ?? new Map<string, Memo>();
-    this.#memos.set(part.id, byCaller.set(caller, memo));
+    const byPart = this.#memos.get(caller) ?? new Map<Part, Memo>();
+    byPart.get(part)?.evict();
+    this.#memos.set(caller, byPart.set(part, memo));
     // Evicting a root would free nothing, because its viewers keep the value that they have received.
     if (part.kind !== 'root') this.cache.add(memo);
   }
 
   delete(memo: Memo): void {
     const { caller, part } = memo;
-    const byCaller = this.#memos.get(part.id)!;
-    byCaller.delete(caller);
-    if (byCaller.size === 0) this.#memos.delete(part.id);
+    const byPart = this.#memos.get(caller)!;
+    byPart.delete(part);
+    if (byPart.size === 0) this.#memos.delete(caller);
     this.cache.delete(memo);
   }
 
