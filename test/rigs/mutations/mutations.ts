@@ -14,6 +14,7 @@ import { INDEXES } from './list/indexes.js';
 import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
+import { MEMOS } from './list/memos.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
 import { READ_ONLY } from './list/read-only.js';
 import { PARTITIONS } from './list/partitions.js';
@@ -49,6 +50,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...NESTED_CALLS,
+  ...MEMOS,
   ...READ_ONLY,
   ...PARTITIONS,
   ...WORKFLOWS,

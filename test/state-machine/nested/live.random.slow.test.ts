@@ -11,10 +11,11 @@ import { Scenario } from '../../rigs/swarm/live/scenario.js';
 import { interruptAt } from '../../support/interrupt.js';
 import { SEED, seeds } from '../../support/seeds.js';
 import { createErasure } from '../../rigs/swarm/features/erasures.js';
-import { createReplica, SharedLog } from './support.js';
+import { createReplica, lowerLimits, SharedLog } from './support.js';
 
 const STEPS = 40;
 const VIEWER_COUNT = 12;
+const LIMITS = [{ maxDepth: 2 }, { maxDepth: 3 }, { maxRead: 2 }, { maxRead: 3 }];
 /** Texts that some result must contain. Otherwise all queries could fail in the same way, and the test would pass. */
 const SITUATIONS = [
   '"audited"',
@@ -49,7 +50,7 @@ function* runSeed(seed: number): Generator<string> {
   const replica = createReplica(createMachines(NextCard), { cache });
   const unwatched = createReplica(createMachines(NextCard));
   const log = new SharedLog([replica, unwatched], undefined, createReplica(createMachines(Card)));
-  if (random() < 0.4) lowerLimits(replica, random);
+  if (random() < 0.4) lowerLimits(replica, choose(random, LIMITS));
   if (random() < 0.3) interruptQueries(replica, random);
   const machines = choose(random, [['cards'], ['cards', 'cards', 'loose', 'board']]);
   const scenario = new Scenario(random, {
@@ -84,14 +85,6 @@ function passSecond(replica: Replica): void {
   const timeMs = replica.readClock() + 1_000;
   replica.readClock = () => timeMs;
   replica.live.tick();
-}
-
-/** Lets small plans reach the limits of nested calls. */
-function lowerLimits(replica: Replica, random: Random): void {
-  const { semantics } = replica;
-  const limits = choose(random, [{ maxDepth: 2 }, { maxDepth: 3 }, { maxRead: 2 }, { maxRead: 3 }]);
-  const nestedCalls = { ...semantics.nestedCalls, ...limits };
-  Object.defineProperty(replica, 'semantics', { value: { ...semantics, nestedCalls } });
 }
 
 /** Stops some queries and rules, and gives them another try, as a busy node does. */

@@ -31,6 +31,13 @@ export function createReplica(machines: Record<string, StateMachine>, options: R
   return replica;
 }
 
+/** Lets small queries reach the limits of nested calls. */
+export function lowerLimits(replica: Replica, limits: Partial<Replica['semantics']['nestedCalls']>): void {
+  const { semantics } = replica;
+  const nestedCalls = { ...semantics.nestedCalls, ...limits };
+  Object.defineProperty(replica, 'semantics', { value: { ...semantics, nestedCalls } });
+}
+
 /** Returns the result, or the code of the error. */
 export const unwrap = (outcome: Outcome): unknown =>
   outcome.kind === 'value' ? decodeValue(outcome.value) : outcome.code;

@@ -304,8 +304,8 @@ function measure<Result>(
   }
 }
 
-const hasErrorOutcome = ({ value }: { readonly value: unknown }): boolean =>
-  (value as Outcome | undefined)?.kind === 'error';
+const hasErrorOutcome = (resolved: { readonly value: unknown } | undefined): boolean =>
+  (resolved?.value as Outcome | undefined)?.kind === 'error';
 
 /** The error of a client's query is not replicated, so it can name the line of a refused write. */
 function addLineOfWrite(thrown: unknown): unknown {

@@ -53,7 +53,7 @@ export interface LiveRoot {
   readonly part: Part;
   readonly principal: Principal | undefined;
   /** Calls `work` within the limits of one call, and again if that is interrupted. */
-  enter(work: (runner: PartRunner) => Resolved): Resolved;
+  enter(work: (runner: PartRunner) => Resolved | undefined): Resolved | undefined;
 }
 
 export interface LiveMethod {
@@ -154,7 +154,7 @@ export class LiveResults {
     return own.value;
   }
 
-  /** Returns `undefined` if a run that shares parts has reached a limit. */
+  /** Returns `undefined` if a run that shares parts may have reached a limit. */
   #run(root: LiveRoot, viewpoint: Viewpoint, sharesParts: boolean): Resolved | undefined {
     const { codec, rows, semantics } = this.#group;
     const { maxDepth } = semantics.nestedCalls;
@@ -165,7 +165,7 @@ export class LiveResults {
       });
       // A part may have caught an error of the disk.
       rows.assertReadable();
-      return sharesParts && this.run!.hasReachedLimit ? undefined : resolved;
+      return resolved;
     } finally {
       this.run = undefined;
     }

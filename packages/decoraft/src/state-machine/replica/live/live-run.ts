@@ -64,6 +64,8 @@ export class LiveRun {
   #recording: Recording | undefined;
   /** The memory of the values of new memos. */
   #addedBytes = 0;
+  /** Whether the run may have used a memo of an earlier run. */
+  #hasFoundMemo = false;
 
   constructor(options: LiveRunOptions) {
     this.#options = options;
@@ -71,9 +73,16 @@ export class LiveRun {
     this.sharesParts = options.sharesParts;
   }
 
-  /** @throws What the root throws. */
-  resolve(root: Part, runner: PartRunner): Resolved {
+  /**
+   * Returns `undefined` if the limits of nested calls could give a plain query another result.
+   *
+   * @throws What the root throws.
+   */
+  resolve(root: Part, runner: PartRunner): Resolved | undefined {
     const ending = this.sharesParts ? this.#reach(root, runner) : this.#run(root, runner, undefined);
+    if (this.sharesParts && this.hasReachedLimit) return undefined;
+    // A refusal never enters the graph, where the entities of its remembered parts would be counted.
+    if (ending.kind === 'threw' && root.kind === 'check' && this.#hasFoundMemo) return undefined;
     if (ending.kind === 'threw') throw ending.thrown;
     const { memo, value } = ending;
     return { value, memos: [memo, ...memo.checks.map((check) => this.#reached.get(check)!)] };
@@ -134,13 +143,15 @@ export class LiveRun {
 
   #update(part: Part, runner: PartRunner): Ending {
     const { viewpoint } = this.#options;
+    const previous = viewpoint.findLatest(part);
+    if (!previous) return this.#run(part, runner, undefined);
+    this.#hasFoundMemo = true;
     const current = viewpoint.findCurrent(part);
     if (current && this.#passesAll(current.checks, runner)) {
       current.uses += 1;
       return toEnding(current);
     }
-    const previous = viewpoint.findLatest(part);
-    return (previous && this.#verify(previous, runner)) ?? this.#run(part, runner, previous);
+    return this.#verify(previous, runner) ?? this.#run(part, runner, previous);
   }
 
   #passesAll(checks: readonly Part[], runner: PartRunner): boolean {
