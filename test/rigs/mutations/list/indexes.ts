@@ -34,7 +34,7 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a live page skips the access rule of its index',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/calls/run-query.ts',
-    find: 'bound.read(args), caller)',
+    find: 'bound.read(args), principal)',
     replace: 'bound.read(args), undefined)',
   },
   {

@@ -33,7 +33,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: the access of a receiver is not checked',
     test: CALLS,
     file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'guard.check(request, this);',
+    find: 'this.#group.features.guard!.check(toAccessRequest(request, machine), this);',
     replace: '',
   },
   {
@@ -81,8 +81,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: users share a join that has passed an access rule',
     test: LIVE,
-    file: `${MACHINE}/replica/calls/nested-calls.ts`,
-    find: 'if (caller) caller.wasRead = true;',
+    file: `${MACHINE}/replica/live/live-run.ts`,
+    find: 'checks.add(step);',
     replace: '',
   },
   {
