@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { Script } from 'node:vm';
 import { Worker } from 'node:worker_threads';
 import { callGuard, noopLogger, runUserCode, withoutTimeLimit } from 'decoraft/internal/base';
 import { openProcessSandbox } from 'decoraft/internal/sandbox';
@@ -48,6 +49,37 @@ const STORIES = {
       // Waits for the timeout, which the pause has usually passed.
       return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     });
+  },
+  starved() {
+    const idle = new Int32Array(new SharedArrayBuffer(4));
+    let tries = 0;
+    // Like a busy computer, this gives the call a tenth of the time.
+    const crawl = () => {
+      for (tries += 1; ; poll()) {
+        const start = process.cpuUsage();
+        while (process.cpuUsage(start).user + process.cpuUsage(start).system < 10_000);
+        Atomics.wait(idle, 0, 0, 90);
+      }
+    };
+    return { ...run(crawl, { limitMs: 300 }), tries };
+  },
+  costlyTimeouts() {
+    const idle = new Int32Array(new SharedArrayBuffer(4));
+    const { runInContext } = Script.prototype;
+    let costMs = 0;
+    // As on a busy computer, the thread of each timeout starts late.
+    Script.prototype.runInContext = function (...args) {
+      costMs += 20;
+      Atomics.wait(idle, 0, 0, 20);
+      return runInContext.apply(this, args);
+    };
+    run(() => undefined, { isRepeat: true });
+    const ofRepeatMs = costMs;
+    for (let at = 0; at < 100; at++) run(() => undefined, { call: { method: `cart.method${at}` } });
+    sandbox.run({ call: { method: 'cart.notify' }, limitMs: 60_000, isSuspect: true }, () => {
+      for (let at = 0; at < 100; at++) runUserCode(() => undefined);
+    });
+    return { costMs, ofRepeatMs };
   },
   collected() {
     const objects = Array.from({ length: 2_000_000 }, (_, number) => ({ number, list: [] }));

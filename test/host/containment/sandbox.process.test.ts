@@ -19,6 +19,18 @@ it('a call that runs out of time without using the CPU gets another try', async 
   expect((await tell('paused')).result).toEqual({ kind: 'returned', value: 'finished' });
 });
 
+it('an endless call on a busy computer is not started again and again', async () => {
+  // The watchdog may miss the whole first try if this computer is busy too.
+  expect((await tell('starved')).result).toMatchObject({ kind: 'fault', tries: expect.toBeOneOf([2, 3]) });
+});
+
+it('slow timeouts have one budget for all methods, and a repeated call needs none', async () => {
+  expect((await tell('costlyTimeouts')).result).toEqual({
+    costMs: expect.toSatisfy((costMs: number) => costMs > 0 && costMs < 1_000),
+    ofRepeatMs: 0,
+  });
+});
+
 it('a long garbage collection does not fail a call', async () => {
   expect((await tell('collected', '--expose-gc', '--single-threaded-gc')).result).toMatchObject({
     kind: 'returned',

@@ -80,6 +80,8 @@ export interface LimitedRun {
   readonly limitMs: number;
   /** Whether the call may have had a fault before, so that it deserves protection that is too slow for all calls. */
   readonly isSuspect: boolean;
+  /** Whether the call has just returned for another user, with equal arguments and state. It needs less protection. */
+  readonly isRepeat?: boolean;
   /** Whether the call copies a whole state, so that it may take all free memory. */
   readonly isLarge: boolean;
 }

@@ -13,16 +13,10 @@ import {
 } from '../base/index.js';
 import { canOpen } from '../descriptors/index.js';
 import { RecordFiles } from './record-files.js';
-import { TimeoutBudget } from './timeout-budget.js';
+import { getNextStretch, getTimeoutMs, MAX_STRETCH, TimeoutBudget } from './timeout-budget.js';
 import { Watchdog } from './watchdog.js';
 import type { WatchedGroup } from './watchdog-thread.js';
 
-/** A timeout measures the wall clock. It comes this much after the limit, so that the watchdog decides first. */
-const TIMEOUT_FACTOR = 1.25;
-const TIMEOUT_MARGIN_MS = 60;
-/** A call that uses no CPU in this many tries waits for something that never happens. Each try has twice the time. */
-const MAX_TRIES = 6;
-const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 /** The entries into the user's code that get a timeout in one call, which may check thousands of subscribers. */
 const MAX_TIMEOUTS_PER_CALL = 8;
 /** The thread of a timeout has an event loop, which takes up to six file descriptors. */
@@ -78,20 +72,20 @@ class ProcessSandbox implements Sandbox {
     const isOverBudget = requested.isSuspect && !budget.takeSuspect(performance.now());
     const run = isOverBudget ? { ...requested, isSuspect: false } : requested;
     const { isSuspect, limitMs } = run;
-    let timeoutMs = Math.ceil(limitMs * TIMEOUT_FACTOR + TIMEOUT_MARGIN_MS);
-    for (let tries = 1; ; tries++) {
+    for (let stretch = 1; ;) {
       if (isSuspect) files?.markRunning(createCrashRecord(run));
       watchdog.begin(this.#group, run);
-      const result = runner.run(run, timeoutMs, body);
+      const result = runner.run(run, getTimeoutMs(limitMs, stretch), body);
       const { fault: exceeded, hasFile } = watchdog.end();
       if (isSuspect || hasFile) files?.removeRunning();
       if (result.kind !== 'fault') return result;
       if (exceeded)
         return { kind: 'fault', fault: { ...exceeded, stack: exceeded.stack || result.fault.stack } };
       // Only the timeout has ended the call, so it has not had the CPU for as long as its limit.
-      const getsAnotherTry = result.fault.cause === 'time' && tries < (watchdog.isRunning ? MAX_TRIES : 2);
+      const getsAnotherTry =
+        result.fault.cause === 'time' && stretch < (watchdog.isRunning ? MAX_STRETCH : 2);
       if (!getsAnotherTry) return { kind: 'fault', fault: { ...result.fault, limitMs } };
-      timeoutMs *= 2;
+      stretch = getNextStretch(stretch, limitMs, watchdog.usedMs);
     }
   }
 }
@@ -106,6 +100,7 @@ class Runner implements Interrupter {
   #run: LimitedRun | undefined;
   #timeoutMs = 0;
   #timeoutsLeft = 0;
+  #entryCount = 0;
 
   constructor(watchdog: Watchdog) {
     this.watchdog = watchdog;
@@ -113,17 +108,27 @@ class Runner implements Interrupter {
   }
 
   run<Value>(run: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
-    const { call, isSuspect } = run;
-    const hasTimeout = isSuspect || this.budget.take(call.method, performance.now());
+    const { call, isRepeat, isSuspect } = run;
+    const hasTimeout = isSuspect || (!isRepeat && this.budget.take(call.method, performance.now()));
     this.#run = run;
-    this.#timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
+    this.#timeoutMs = timeoutMs;
     const allowed = isSuspect ? Infinity : MAX_TIMEOUTS_PER_CALL;
     this.#timeoutsLeft = hasTimeout ? allowed : 0;
-    return detectFault(body, this);
+    this.#entryCount = 0;
+    const result = detectFault(body, this);
+    // Timeouts would protect only a small part of such a call, so it counts like a busy method.
+    const unprotected = this.#entryCount - MAX_TIMEOUTS_PER_CALL;
+    if (unprotected > 0) this.budget.take(call.method, performance.now(), unprotected);
+    return result;
   }
 
   enter<Result>(code: () => Result, mayTerminate: boolean): Result {
-    const isTimeoutDue = mayTerminate && this.#timeoutsLeft > 0 && !isDebuggerOpen();
+    if (mayTerminate) this.#entryCount += 1;
+    const isTimeoutDue =
+      mayTerminate &&
+      this.#timeoutsLeft > 0 &&
+      this.budget.hasTime(this.#run!, performance.now()) &&
+      !isDebuggerOpen();
     // Node.js aborts the process if a timeout finds no descriptors. The watchdog still limits the call.
     const hasTimeout = isTimeoutDue && canOpen(TIMEOUT_DESCRIPTORS);
     if (this.signal[0] !== 0) callGuard.stop();
@@ -164,7 +169,7 @@ class Runner implements Interrupter {
     }
     this.#context['code'] = undefined;
     const endMs = performance.now();
-    if (this.#run) this.budget.charge(this.#run, endMs, endMs - startMs - codeMs);
+    if (this.#run) this.budget.charge(this.#run, endMs, Math.max(0, endMs - startMs - codeMs));
     return finish ? finish() : callGuard.stop();
   }
 }

@@ -36,6 +36,8 @@ export interface SharedState {
   readonly index: Float64Array;
   readonly step: Float64Array;
   readonly limitMs: Float64Array;
+  /** The part of that limit which the call has used. */
+  readonly usedMs: Float64Array;
   readonly isLarge: Int32Array;
   readonly argumentsHash: Float64Array;
   /** A {@link WatchedGroup} as JSON. */
@@ -179,6 +181,7 @@ export function runWatchdog({
       };
       while (Atomics.load(shared.call, 0) === call) {
         this.measure(measurement);
+        shared.usedMs[0] = measurement.usedMs;
         await this.enforce(measurement);
         await timers.setTimeout(TICK_MS);
       }

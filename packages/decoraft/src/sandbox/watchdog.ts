@@ -50,6 +50,11 @@ export class Watchdog {
     return this.#shared.signal;
   }
 
+  /** The time that the latest call has used of its limit; 0 for a quick one. */
+  get usedMs(): number {
+    return this.#shared.usedMs[0]!;
+  }
+
   /** @param group A `WatchedGroup` as JSON. */
   begin(group: string, { call, isLarge, limitMs, position }: LimitedRun): void {
     const shared = this.#shared;
@@ -60,6 +65,7 @@ export class Watchdog {
     shared.index[0] = position ? position.index : 0;
     shared.step[0] = position ? position.step : 0;
     shared.limitMs[0] = limitMs;
+    shared.usedMs[0] = 0;
     shared.isLarge[0] = isLarge ? 1 : 0;
     if (!position) {
       writeText(shared.user, call.user ?? '');
@@ -159,6 +165,7 @@ function createSharedState(): SharedState {
     index: createNumber(),
     step: createNumber(),
     limitMs: createNumber(),
+    usedMs: createNumber(),
     isLarge: createInteger(),
     argumentsHash: createNumber(),
     group: createText(),

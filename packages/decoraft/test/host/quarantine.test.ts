@@ -33,6 +33,12 @@ it('refuses neither other users of the same key, nor the backend, nor other meth
   expect(getRefusalMs({ ...mallory, method: 'carts.remove' })).toBeUndefined();
 });
 
+it('gives each user of a crowd the full limit for one fault only', () => {
+  for (const user of ['eve', 'mallory', 'trudy']) fail({ method, user });
+  const limits = ['eve', 'ada', undefined].map((user) => quarantine.getLimitMs({ method, user }, 1_000));
+  expect(limits).toEqual([100, 1_000, 1_000]);
+});
+
 it('refuses the backend only for the key that has had the faults', () => {
   fail({ method, key: 'bad' });
   fail({ method, key: 'bad' });

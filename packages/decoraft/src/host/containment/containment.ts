@@ -17,6 +17,7 @@ import {
   DecoraftError,
   detectFault,
   type Fault,
+  hash32,
   type LimitedRun,
   type RunResult,
   type Sandbox,
@@ -55,6 +56,21 @@ export interface ContainmentOptions extends Omit<InquiriesOptions, 'promises' | 
   readonly fail: (error: unknown) => void;
 }
 
+/** All that a local call depends on. */
+interface LocalInput {
+  readonly user: string;
+  readonly index: number;
+  readonly key: string | undefined;
+  readonly argumentsHash: number | undefined;
+}
+
+/** Two calls of one user may be different parts of one request, such as its schema and its query. */
+const differsOnlyInUser = (left: LocalInput, right: LocalInput | undefined): boolean =>
+  left.index === right?.index &&
+  left.user !== right.user &&
+  left.key === right.key &&
+  left.argumentsHash === right.argumentsHash;
+
 /** Decides for one node whether and how its replica runs each call. */
 export class Containment implements CallSupervisor {
   readonly inquiries: Inquiries;
@@ -70,6 +86,8 @@ export class Containment implements CallSupervisor {
   /** The first entry that was read in the latest term. */
   #termStartIndex = 0;
   #isRetry = false;
+  /** By method: the last local call of a user that has returned. The viewers of one page make the same calls. */
+  readonly #returned = new Map<string, LocalInput>();
 
   constructor(options: ContainmentOptions) {
     const { clock, log, logger, node, sandbox } = options;
@@ -244,13 +262,20 @@ export class Containment implements CallSupervisor {
       limitMs = quarantine.getLimitMs(identity, limitMs);
       isSuspect ||= quarantine.isSuspect(identity);
     }
+    const input = identity.user === undefined ? undefined : this.#describeInput(call, identity.user);
+    const isRepeat = input !== undefined && differsOnlyInUser(input, this.#returned.get(call.method));
     const result = this.#runLimited(
-      { call: identity, position: undefined, isLarge: call.isLarge === true, isSuspect, limitMs },
+      { call: identity, position: undefined, isLarge: call.isLarge === true, isRepeat, isSuspect, limitMs },
       body,
     );
+    if (input && result.kind === 'returned') this.#returned.set(call.method, input);
     if (result.kind !== 'fault') return result;
     this.#addFailed({ ...createReport(call, result.fault), session: undefined, timeMs: clock.now() }, true);
     return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
+  }
+
+  #describeInput({ args, key }: UserCall, user: string): LocalInput {
+    return { user, index: this.#options.node.replica.appliedIndex, key, argumentsHash: args && hash32(args) };
   }
 
   /** Runs a query that its client repeats. It may have ended the process of another node, and must not end this one. */

@@ -6,8 +6,9 @@
  *
  * 1. After its second fault, a culprit is refused before its call runs or enters the log: see `getCulprit`.
  * 2. After its third fault, a method gets a shorter time limit. That covers timers, messages and migrations, which
- *    cannot be refused, and callers that change their keys. Each user has its own count. A timer or message that
- *    exceeds only that limit gets another try: see `UserCall.hasFullLimit`.
+ *    cannot be refused, and callers that change their keys. The faults of users count together, but only shorten the
+ *    limit of the users that have had one. A timer or message that exceeds only that limit gets another try: see
+ *    `UserCall.hasFullLimit`.
  * 3. After ten faults, a trusted client must pause that method for a second after each further one.
  *
  * Every node reads the verdicts, so a new leader continues with the same counts. The faults of queries stay on their node.
@@ -122,6 +123,7 @@ export class Quarantine {
   }
 
   getLimitMs(call: CallIdentity, usualMs: number): number {
+    if (call.user !== undefined && !this.isRepeat(call)) return usualMs;
     if ((this.#methods.find(getLimitScope(call))?.count ?? 0) < FAULTS_UNTIL_SHORT_LIMIT) return usualMs;
     return Math.min(usualMs, Math.max(MIN_LIMIT_MS, Math.round(usualMs * SHORT_LIMIT_FRACTION)));
   }
@@ -160,9 +162,9 @@ export class Quarantine {
   }
 }
 
-/** The faults of one user must not shorten the time of other callers. */
+/** The faults of users must not shorten the time of trusted callers. */
 const getLimitScope = (call: CallIdentity): string =>
-  call.user === undefined ? call.method : getCulprit(call);
+  call.user === undefined ? call.method : `${call.method} of users`;
 
 /** Queries have no session, so all trusted clients of a query count as one. */
 const getClient = ({ method }: CallIdentity, session: number | undefined): string =>
