@@ -130,8 +130,6 @@ const PREFLIGHT_HEADERS = {
 };
 /** The kernel takes a smaller response at once, so it is not counted. */
 const SMALL_BODY_LENGTH = 16_384;
-/** An estimate of the work that is not measured: sockets, TLS and headers. */
-const REQUEST_WORK_MS = 0.2;
 /** Longer than an election, and than the retries of a subscription. */
 const OPEN_MS = 15_000;
 /** A service may take any time until its first item, but refuses a call at once. */
@@ -222,7 +220,8 @@ export class HttpApi implements HttpHandlers {
     let response: ApiResponse;
     try {
       if (request.seat) pass.occupy(request.seat);
-      await pass.work(() => pass.account?.spend(REQUEST_WORK_MS));
+      // The body is only read in the user's turn.
+      await pass.work(() => undefined);
       response = await this.#respond({ request, pass, caller, cluster });
     } catch (thrown) {
       response = toProblemResponse(explainCancellation(this.#toPublicError(thrown), caller));

@@ -6,9 +6,12 @@
  * work in *slices*, with a turn of the event loop after each.
  *
  * Work runs at once while the slice has time left. Otherwise it waits under its *kind*, such as queries or the
- * requests for one service, and its *source*, such as a connection. Each slice begins with another kind, and each
- * kind with another source. So a busy connection delays another by one slice per round, and the queries of a
- * thousand connections delay a command by no more than that.
+ * requests for one service, and its *source*: the ID of a user's account, or else of a connection. Each slice begins
+ * with another kind, so the queries of a thousand users delay a command by one slice. Within a kind, the sources share
+ * the time by the rules of `fair-queue.ts`.
+ *
+ * No order helps against one long call, because work cannot be interrupted. A user pays for such an *overrun* from its
+ * quota, but only if a lighter caller has waited for it: see `overruns.ts`.
  *
  * Committed entries do not wait here, because they can be neither refused nor reordered: see `LogBudget` of `host/`.
  */
@@ -21,6 +24,8 @@ import {
   WaitQueue,
 } from '../base/index.js';
 import { AwaitWindow } from './await-window.js';
+import { FairQueue, type Lane, LANE_MEMORY_MS } from './fair-queue.js';
+import { Overruns } from './overruns.js';
 
 /** Work cannot be interrupted, so the last call of a slice may exceed this time. */
 const SLICE_MS = 4;
@@ -32,6 +37,12 @@ export const LONG_SLICE_MS = 20;
  */
 const REST_SHARE = 0.25;
 const MAX_REST_TURNS = 16;
+/** A kind leaves one turn to the others for each slice that its last work has taken, up to this number. */
+const MAX_SKIPPED_TURNS = 12;
+/** Slow work waits for a slice of its own, so that the replies to earlier work can leave. It waits this often at most. */
+const MAX_POSTPONEMENTS = 4;
+/** A pause is checked at this interval, so that no timer outlasts a closed server for long. */
+export const PAUSE_CHECK_MS = 100;
 
 /**
  * A request that has waited this long is refused. Far below the timeout of an attempt, after which the client would
@@ -53,70 +64,52 @@ export function createNoTimeError(what: string, retryAfterMs = RETRY_AFTER_MS): 
   return createRefusal('Overloaded', message, { retryAfterMs });
 }
 
-/** Queues by key, in the order of their next turns. */
-class Rotation<Queue extends { readonly size: number }> {
-  readonly #queues = new Map<unknown, Queue>();
-  readonly #keys = new WaitQueue<unknown>();
-
-  get size(): number {
-    return this.#keys.size;
-  }
-
-  /** The rotation must not be empty. */
-  get first(): Queue {
-    return this.#queues.get(this.#keys.first)!;
-  }
-
-  get firstKey(): unknown {
-    return this.#keys.first;
-  }
-
-  get(key: unknown): Queue | undefined {
-    return this.#queues.get(key);
-  }
-
-  add(key: unknown, queue: Queue): Queue {
-    this.#queues.set(key, queue);
-    this.#keys.add(key);
-    return queue;
-  }
-
-  /** Moves the first queue to the end, or removes it if it is empty. */
-  advance(): void {
-    if (this.first.size === 0) return this.removeFirst();
-    this.#keys.add(this.firstKey);
-    this.#keys.shift();
-  }
-
-  removeFirst(): void {
-    this.#queues.delete(this.firstKey);
-    this.#keys.shift();
-  }
-}
-
-type Sources = Rotation<WaitQueue<() => void>>;
 type Kind = string | number;
 type Work<Result> = () => Result | Promise<Result>;
+
+class KindQueue extends FairQueue {
+  readonly kind: Kind;
+  /** A kind with waiting work only leaves the rotation while its window is full. */
+  isInRotation = false;
+  turnsToSkip = 0;
+  window: AwaitWindow | undefined;
+
+  constructor(kind: Kind) {
+    super();
+    this.kind = kind;
+  }
+}
 
 export class WorkScheduler {
   /** The time of all work so far, for metrics. */
   totalMs = 0;
   /** The length of all queues, for metrics. */
   waitingCount = 0;
+  readonly overruns: Overruns;
   readonly #clock: Clock;
   readonly #soon: (callback: () => void) => void;
-  readonly #kinds = new Rotation<Sources>();
-  readonly #windows = new Map<unknown, AwaitWindow>();
-  /** The kinds that have left the rotation until their window has room. */
-  readonly #held = new Map<unknown, Sources>();
+  readonly #queues = new Map<Kind, KindQueue>();
+  /** The kinds with waiting work, in the order of their next turns. */
+  readonly #rotation = new WaitQueue<KindQueue>();
+  /** The lane of the first kind that has the turn. It keeps the turn until it is empty, or the slice ends. */
+  #turn: Lane | undefined;
+  #forgottenAtMs = -Infinity;
   /** The value of {@link totalMs} at the start of the slice. */
   #sliceStartMs = 0;
   #sliceCount = 0;
+  #hasSliceWorked = false;
+  #postponements = 0;
   #otherWorkMs = 0;
   #isSlicePlanned = false;
   /** The start of the running work, if there is any. */
   #startMs: number | undefined;
-  /** Whether the running work has come from the first queue. */
+  /** The kind and the source of the running work, if they are known. */
+  #kind: Kind | undefined;
+  #source: unknown;
+  /** The time of the running work within {@link runRequested}. */
+  #requestedMs = 0;
+  #isInRequest = false;
+  /** Whether the running work has come from the lane that has the turn. */
   #isFromQueue = false;
   /** Set while the running work continues in microtasks. Ends that work. */
   #endFollowed: ((isPending: boolean) => void) | undefined;
@@ -126,6 +119,7 @@ export class WorkScheduler {
   constructor(clock: Clock, soon: (callback: () => void) => void) {
     this.#clock = clock;
     this.#soon = soon;
+    this.overruns = new Overruns(clock);
   }
 
   /** Whether the slice has time left. Work that consists of many calls must check this after each. */
@@ -135,15 +129,24 @@ export class WorkScheduler {
   }
 
   /** Whether new work may use {@link runNow}. It must neither pass its own kind, nor use the turn of another. */
-  mayRunNow(kind: Kind): boolean {
-    if (this.#isFromQueue || this.#endFollowed || this.#windows.get(kind)?.isFull) return false;
-    return (this.waitingCount === 0 || !this.#kinds.get(kind)) && this.hasTime;
+  mayRunNow(kind: Kind, source?: unknown): boolean {
+    if (this.#isFromQueue || this.#endFollowed) return false;
+    const queue = this.#queues.get(kind);
+    if (queue?.isInRotation || queue?.window?.isFull) return false;
+    const lane = queue?.findLane(source);
+    if (lane && (lane.isActive || this.#getPauseMs(lane) > 0)) return false;
+    return this.hasTime;
   }
 
-  /** Runs work, and counts its time towards the slice. Nested calls count once. */
-  runNow<Result>(work: () => Result): Result {
+  /** Runs work, and counts its time towards the slice. Nested calls count once, for the innermost source. */
+  runNow<Result>(work: () => Result, kind?: Kind, source?: unknown): Result {
+    if (this.#startMs === undefined || kind !== undefined) {
+      this.#kind = kind;
+      this.#source = source;
+    }
     if (this.#startMs !== undefined) return work();
     this.#startMs = this.#clock.monotonicMs();
+    this.#requestedMs = 0;
     try {
       return work();
     } finally {
@@ -151,14 +154,33 @@ export class WorkScheduler {
     }
   }
 
+  /** Like {@link runNow}, but an overrun is that of `source`, also within the turn of another, such as its backend. */
+  runRequested<Result>(source: unknown, work: () => Result): Result {
+    if (this.#isInRequest) return work();
+    if (this.#startMs === undefined) return this.runNow(() => this.runRequested(source, work));
+    const startMs = this.#clock.monotonicMs();
+    this.#isInRequest = true;
+    try {
+      return work();
+    } finally {
+      const durationMs = this.#clock.monotonicMs() - startMs;
+      this.#isInRequest = false;
+      this.#requestedMs += durationMs;
+      this.overruns.recordWork(source, undefined, durationMs);
+    }
+  }
+
   /** Runs work later, after the earlier work of the same kind and source. The work must not throw. */
   enqueue(kind: Kind, source: unknown, work: () => void): void {
-    const sources = this.#kinds.get(kind) ?? this.#held.get(kind) ?? this.#kinds.add(kind, new Rotation());
-    const queue = sources.get(source) ?? sources.add(source, new WaitQueue());
-    queue.add(work);
+    const nowMs = this.#clock.monotonicMs();
+    const queue = this.#getQueue(kind);
+    const lane = queue.getLane(source, nowMs);
+    lane.add(work);
     this.waitingCount += 1;
-    // In these two cases, the queues are served as soon as the running work ends.
-    if (!this.#isFromQueue && !this.#endFollowed) this.#planSlice();
+    if (lane.isActive) return;
+    lane.isActive = true;
+    queue.add(lane, nowMs);
+    this.#joinRotation(queue);
   }
 
   /** Like {@link enqueue}, for work with a result or an error. */
@@ -176,7 +198,19 @@ export class WorkScheduler {
 
   /** Runs work at once if it may, and otherwise later. So it may throw or reject. */
   run<Result>(kind: Kind, source: unknown, work: Work<Result>): Result | Promise<Result> {
-    return this.mayRunNow(kind) ? this.runNow(work) : this.runLater(kind, source, work);
+    return this.mayRunNow(kind, source) ? this.runNow(work, kind, source) : this.runLater(kind, source, work);
+  }
+
+  /** Counts time towards a source whose work runs elsewhere, such as in the log. */
+  charge(kind: Kind, source: unknown, durationMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
+  }
+
+  /** Gives a source no turn of this kind for some time. Its other kinds continue. */
+  pause(kind: Kind, source: unknown, durationMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#getQueue(kind).getLane(source, nowMs).pausedUntilMs = nowMs + durationMs;
   }
 
   /**
@@ -217,36 +251,82 @@ export class WorkScheduler {
     this.#otherWorkMs += durationMs;
   }
 
-  #getWindow(kind: Kind): AwaitWindow {
-    if (!this.#windows.has(kind)) {
-      const port = {
-        clock: this.#clock,
-        getScheduledMs: () => this.totalMs + this.#otherWorkMs,
-        onRoom: () => this.#release(kind),
-      };
-      this.#windows.set(kind, new AwaitWindow(port));
+  #getQueue(kind: Kind): KindQueue {
+    let queue = this.#queues.get(kind);
+    if (!queue) {
+      queue = new KindQueue(kind);
+      this.#queues.set(kind, queue);
     }
-    return this.#windows.get(kind)!;
+    return queue;
   }
 
-  #release(kind: Kind): void {
-    const sources = this.#held.get(kind);
-    if (!sources) return;
-    this.#held.delete(kind);
-    this.#kinds.add(kind, sources);
-    this.#planSlice();
+  #getWindow(kind: Kind): AwaitWindow {
+    const queue = this.#getQueue(kind);
+    queue.window ??= new AwaitWindow({
+      clock: this.#clock,
+      getScheduledMs: () => this.totalMs + this.#otherWorkMs,
+      onRoom: () => this.#joinRotation(queue),
+    });
+    return queue.window;
+  }
+
+  #getPauseMs({ pausedUntilMs, updatedMs }: Lane): number {
+    return pausedUntilMs > updatedMs ? pausedUntilMs - this.#clock.monotonicMs() : 0;
+  }
+
+  #joinRotation(queue: KindQueue): void {
+    if (queue.isInRotation || queue.size === 0) return;
+    queue.isInRotation = true;
+    this.#rotation.add(queue);
+    // In these two cases, the queues are served as soon as the running work ends.
+    if (!this.#isFromQueue && !this.#endFollowed) this.#planSlice();
+  }
+
+  /** Moves the first kind to the end of the rotation, or removes it if none of its work can start. */
+  #rotate(): void {
+    const queue = this.#rotation.first!;
+    this.#rotation.shift();
+    queue.isInRotation = queue.size > 0 && !queue.window?.isFull;
+    if (queue.isInRotation) this.#rotation.add(queue);
   }
 
   #endWork(): void {
-    this.totalMs += this.#clock.monotonicMs() - this.#startMs!;
+    const nowMs = this.#clock.monotonicMs();
+    const durationMs = nowMs - this.#startMs!;
+    this.totalMs += durationMs;
     this.#startMs = undefined;
+    if (!this.hasTime) this.#planSlice();
+    const kind = this.#kind;
+    if (kind === undefined) return;
+    const source = this.#source;
+    this.overruns.recordWork(source, kind, durationMs - this.#requestedMs);
+    if (this.#isFromQueue) this.#endQueuedWork(durationMs, nowMs);
+    else this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
+    if (nowMs - this.#forgottenAtMs < LANE_MEMORY_MS) return;
+    this.#forgottenAtMs = nowMs;
+    for (const queue of this.#queues.values()) queue.forgetIdle(nowMs);
+  }
+
+  #endQueuedWork(durationMs: number, nowMs: number): void {
+    const queue = this.#rotation.first!;
+    const lane = this.#turn!;
     const { hasTime } = this;
-    if (!hasTime) this.#planSlice();
-    if (!this.#isFromQueue) return;
     this.#isFromQueue = false;
-    const sources = this.#kinds.first;
-    if (!hasTime || sources.first.size === 0) sources.advance();
-    if (!hasTime || sources.size === 0) this.#kinds.advance();
+    lane.charge(durationMs, nowMs);
+    lane.lastMs = durationMs;
+    queue.recordTurn(durationMs);
+    if (hasTime && lane.size > 0) return;
+    this.#endTurn(queue, nowMs);
+    queue.turnsToSkip = Math.min(MAX_SKIPPED_TURNS, Math.floor(durationMs / SLICE_MS) - 1);
+    if (!hasTime || queue.size === 0) this.#rotate();
+  }
+
+  #endTurn(queue: KindQueue, nowMs: number): void {
+    const lane = this.#turn;
+    if (!lane) return;
+    this.#turn = undefined;
+    lane.isActive = lane.size > 0;
+    if (lane.isActive) queue.add(lane, nowMs);
   }
 
   #planSlice(): void {
@@ -263,24 +343,48 @@ export class WorkScheduler {
     this.#isSlicePlanned = false;
     this.#sliceStartMs = this.totalMs;
     this.#sliceCount += 1;
+    this.#hasSliceWorked = false;
+    this.overruns.recordSlice();
     runWithoutContext(this.#runQueued);
   }
 
   readonly #runQueued = (): void => {
-    while (this.#kinds.size > 0 && !this.#endFollowed && this.hasTime) {
-      const { first: sources, firstKey: kind } = this.#kinds;
-      if (this.#windows.get(kind)?.isFull) {
-        sources.advance();
-        this.#held.set(kind, sources);
-        this.#kinds.removeFirst();
+    while (this.#rotation.size > 0 && !this.#endFollowed && this.hasTime) {
+      const queue = this.#rotation.first!;
+      if (queue.turnsToSkip > 0 || queue.window?.isFull) {
+        queue.turnsToSkip -= 1;
+        this.#endTurn(queue, this.#clock.monotonicMs());
+        this.#rotate();
         continue;
       }
-      const queue = sources.first;
-      const work = queue.first!;
-      queue.shift();
-      this.waitingCount -= 1;
-      this.#isFromQueue = true;
-      this.runNow(work);
+      if (!this.#turn && queue.next.lastMs > LONG_SLICE_MS) {
+        const mustWait = this.#hasSliceWorked && this.#postponements < MAX_POSTPONEMENTS;
+        this.#postponements = mustWait ? this.#postponements + 1 : 0;
+        if (mustWait) return this.#planSlice();
+      }
+      const lane = this.#turn ?? queue.take();
+      const pauseMs = this.#getPauseMs(lane);
+      if (pauseMs > 0) this.#setAside(queue, lane, pauseMs);
+      else this.#runFirst(queue, lane);
     }
   };
+
+  #runFirst({ kind }: KindQueue, lane: Lane): void {
+    const work = lane.first!;
+    lane.shift();
+    this.waitingCount -= 1;
+    this.#turn = lane;
+    this.#hasSliceWorked = true;
+    this.#isFromQueue = true;
+    this.runNow(work, kind, lane.source);
+  }
+
+  #setAside(queue: KindQueue, lane: Lane, pauseMs: number): void {
+    this.#turn = undefined;
+    if (queue.size === 0) this.#rotate();
+    this.#clock.after(Math.min(Math.ceil(pauseMs), PAUSE_CHECK_MS), () => {
+      queue.add(lane, this.#clock.monotonicMs());
+      this.#joinRotation(queue);
+    });
+  }
 }

@@ -1,69 +1,60 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { noopLogger, VirtualClock } from '../../src/base/index.js';
 import { callFunction, createFunctionService, memoryNetwork, openChannel } from '../../src/rpc/index.js';
-import { Accounts } from '../../src/rpc/security/quotas.js';
+import { Accounts, type QuotasOption } from '../../src/rpc/security/quotas.js';
 import { RpcServer, type RpcServerOptions } from '../../src/rpc/server/index.js';
+import { WorkScheduler } from '../../src/rpc/work-scheduler.js';
 
 const ADA = { id: 'ada', roles: [] };
+
+const createAccounts = (option: QuotasOption | undefined, clock: VirtualClock, logger = noopLogger) =>
+  new Accounts(option, clock, logger, new WorkScheduler(clock, setImmediate));
 
 it('a backend has quotas only if a function returns some for it', () => {
   const worker = { id: 'worker', roles: ['decoraft:backend'] };
   const limits = [undefined, { calls: 1 }, () => undefined, () => ({ calls: 1 })].map(
-    (option) => new Accounts(option, new VirtualClock(), noopLogger).get(worker)?.quotas.calls,
+    (option) => createAccounts(option, new VirtualClock()).get(worker)?.quotas.calls,
   );
   expect(limits).toEqual([undefined, undefined, undefined, 1]);
 });
 
 describe('the account of a user', () => {
-  it('gets half of the time in a burst, and then its quota', () => {
+  it('gets a burst for its commands, and then its quota', () => {
     const clock = new VirtualClock();
-    const account = new Accounts({ workMs: 100 }, clock, noopLogger).get(ADA)!;
+    const account = createAccounts({ workMs: 100 }, clock).get(ADA)!;
     const getShare = (durationMs: number): number => {
       let workMs = 0;
       for (const endMs = clock.monotonicMs() + durationMs; clock.monotonicMs() < endMs; workMs++) {
-        account.measure(() => account.measure(() => clock.advance(1)));
+        const endWork = account.startWork();
+        clock.advance(1);
+        endWork();
         clock.advance(account.getDelayMs());
       }
       return workMs / durationMs;
     };
-    expect(getShare(1_000)).toBeCloseTo(0.5, 1);
+    expect(getShare(500)).toBe(1);
     getShare(1_000);
     expect(getShare(10_000)).toBeCloseTo(0.1, 2);
   });
 
-  it('waits when many users together have held the event loop', () => {
+  it('does not wait after one long command per minute, but after a second one', () => {
     const clock = new VirtualClock();
-    const accounts = new Accounts(undefined, clock, noopLogger);
-    const startMs = clock.monotonicMs();
-    for (let id = 0; id < 100; id++) {
-      const account = accounts.get({ id: `${id}`, roles: [] })!;
-      if (account.getDelayMs() === 0) account.measure(() => clock.advance(20));
-    }
-    expect(clock.monotonicMs() - startMs).toBe(180);
-  });
-
-  it('shrinks in a crowd, which a modest user does not notice', () => {
-    const clock = new VirtualClock();
-    const accounts = new Accounts({ workMs: 100 }, clock, noopLogger);
-    const modest = accounts.get(ADA)!;
-    const crowd = Array.from({ length: 20 }, (_, id) => accounts.get({ id: `${id}`, roles: [] })!);
-    let workMs = 0;
-    for (; clock.monotonicMs() < 100_000; clock.advance(50)) {
-      expect(modest.getDelayMs()).toBe(0);
-      modest.measure(() => clock.advance(0.1));
-      for (const account of crowd.filter((each) => each.getDelayMs() === 0)) {
-        account.measure(() => clock.advance(5));
-        workMs += 5;
-      }
-    }
-    expect(workMs / 100_000).toBeLessThan(1 / 3);
+    const account = createAccounts(undefined, clock).get(ADA)!;
+    const delaysMs = [0, 60_000, 1_000].map((pauseMs) => {
+      clock.advance(pauseMs);
+      const endWork = account.startWork();
+      clock.advance(900);
+      endWork();
+      return account.getDelayMs();
+    });
+    expect(delaysMs).toEqual([0, 0, 3_100]);
   });
 
   it('logs each long wait once', async () => {
     const clock = new VirtualClock();
     const lines: string[] = [];
     const logger = { log: (_level: string, message: string) => void lines.push(message) };
-    const account = new Accounts({ workMs: 100 }, clock, logger).get(ADA)!;
+    const account = createAccounts({ workMs: 100 }, clock, logger).get(ADA)!;
     for (const workMs of [1_000, 300]) {
       account.spend(workMs);
       for (let ready = account.whenReady(); ready; ready = account.whenReady()) {
@@ -79,7 +70,7 @@ describe('the account of a user', () => {
 
   it('is forgotten only when it holds and owes nothing', () => {
     const clock = new VirtualClock();
-    const accounts = new Accounts(undefined, clock, noopLogger);
+    const accounts = createAccounts(undefined, clock);
     const account = accounts.get(ADA)!;
     const isKept = (): boolean => {
       accounts.removeIdle();
@@ -95,7 +86,7 @@ describe('the account of a user', () => {
   });
 
   it('has the default quotas if the option throws', () => {
-    const accounts = new Accounts(() => ({ sessions: -1 }), new VirtualClock(), noopLogger);
+    const accounts = createAccounts(() => ({ sessions: -1 }), new VirtualClock());
     expect(accounts.get(ADA)?.quotas.sessions).toBe(64);
   });
 });
@@ -130,13 +121,14 @@ async function serve(options: Partial<RpcServerOptions>, maxConcurrentCalls?: nu
 }
 
 it('the requests of a user wait for its quota of work on all its connections, while others are served', async () => {
-  const { clock, dial, served } = await serve({});
+  const { clock, dial, served } = await serve({ quotas: { workMs: 10 } });
   const [first, second, ada] = [await dial('mallory'), await dial('mallory'), await dial('ada')];
   const calls = [first, first, first, second].map((call) => call('work', 'mallory', 100));
   await calls[0];
   await ada('work', 'ada', 0);
-  expect(served).toEqual(['mallory', 'ada']);
-  await expect.poll(() => (clock.advance(100), served.length), { interval: 1 }).toBe(5);
+  await ada('work', 'ada', 0);
+  expect(served).toEqual(['mallory', 'ada', 'ada']);
+  await expect.poll(() => (clock.advance(100), served.length), { interval: 1 }).toBe(6);
   await Promise.all(calls);
 });
 

@@ -130,14 +130,15 @@ export function createNewCallCheck(context: CallContext, group: string): CheckAc
 
 /** Like {@link measure}, for work after an `await`: many requests of a user may continue in one turn. */
 export async function measureWhenReady<Result>(context: CallContext, work: () => Result): Promise<Result> {
-  const whenReady = () => context.caller?.account?.whenReady();
-  while (context.isAwaited && whenReady()) await whenReady();
-  if (!context.isAwaited)
+  const workIfAwaited = (): Result => {
+    if (context.isAwaited) return work();
     throw new DecoraftError('Cancelled', 'the caller cancelled the call or disconnected');
-  return measure(context, work);
+  };
+  const account = context.caller?.account;
+  return account ? account.runWhenReady(workIfAwaited) : workIfAwaited();
 }
 
-/** Runs synchronous work, and counts its duration towards the quota of the caller, if it has one. */
+/** Runs synchronous work that the caller has requested: see `Account.measure`. */
 export function measure<Result>({ caller }: CallContext, work: () => Result): Result {
   return caller?.account ? caller.account.measure(work) : work();
 }

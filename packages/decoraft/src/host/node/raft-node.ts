@@ -193,9 +193,11 @@ export class RaftNode implements NodeView {
       hasLeader: () => this.state.leader !== NO_NODE,
       listener: {
         configurationApplied: (configuration): void => driver.configurationApplied(configuration),
-        entriesApplied(bytes, batchedCommands, durationMs) {
+        entriesApplied: (bytes, batchedCommands, durationMs) => {
           scheduler.applied(bytes, batchedCommands, durationMs);
           ports.scheduler.recordOtherWork(durationMs);
+          // The callers of the leader also wait for its followers.
+          if (!this.isLeader) ports.scheduler.overruns.recordCall();
           checker.maybePropose();
           options.onApplied?.();
           // The core may have more entries to apply.

@@ -42,11 +42,13 @@ import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-hos
 import type { RaftNode } from '../node/raft-node.js';
 import type { Append, CommandChecks, CommandRequest, Findings } from './command-checks.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
-import { LogBudget } from './log-budget.js';
+import { LogBudget, type Sender } from './log-budget.js';
 import { createOutOfOrderError } from './session-sequencer.js';
 
 /** Short, because the log has no further work of a refused session, and its client now sends less at a time. */
 const RETRY_AFTER_MS = 10;
+/** The kind of work for the scheduler. */
+const COMMANDS = 'commands';
 const EARLIER_INVALID = 'an earlier command of the batch was invalid';
 
 export interface CommandServiceOptions {
@@ -78,7 +80,9 @@ export class CommandService implements Duty {
   readonly #options: CommandServiceOptions;
   readonly #host: GroupHost;
   readonly #append: Append;
-  readonly #budget = new LogBudget();
+  readonly #budget = new LogBudget(({ id }, durationMs) =>
+    this.#host.ports.scheduler.charge(COMMANDS, id, durationMs),
+  );
   /** By session: resolves when its last waiting request has been appended, or with the reason why not. */
   readonly #lines = new Map<SessionId, Promise<DecoraftError | undefined>>();
   /** Set while commands wait for a new leader. */
@@ -142,7 +146,7 @@ export class CommandService implements Duty {
     const calls = getCalls(proposal);
     const allowed =
       proposal.kind === 'command'
-        ? this.#budget.countAllowed(proposal.origin.session, calls.slice(start))
+        ? this.#budget.countAllowed(getSender(whole.context, proposal.origin.session), calls.slice(start))
         : Infinity;
     if (allowed === 0) return undefined;
     const offered = sliceRequest(whole, start, allowed);
@@ -192,7 +196,7 @@ export class CommandService implements Duty {
       // The state may have changed during the wait. The bytes of the payload have already been counted.
       for (const check of this.#options.checks.request) check({ ...request, payload: NO_BYTES });
       const part = this.#proposePart(request, countCalls(parts));
-      if (!part) return this.#budget.whenReleased(session);
+      if (!part) return this.#budget.whenReleased(getSender(context, session));
       parts.push(part);
       return undefined;
     };
@@ -206,7 +210,7 @@ export class CommandService implements Duty {
         last?.replies.catch(() => undefined);
         if (last && countCalls(parts) === getCalls(proposal).length) return undefined;
         if (last?.isValid === false) return createOutOfOrderError(EARLIER_INVALID);
-        await scheduler.run('commands', context.caller?.account?.id ?? session, takeTurn);
+        await scheduler.run(COMMANDS, context.caller?.account?.id ?? session, takeTurn);
       }
     } catch (thrown) {
       return DecoraftError.from(thrown);
@@ -255,7 +259,8 @@ export class CommandService implements Duty {
       for (const check of this.#options.checks.request) check(request);
       const { checked, rejections } = this.#checkCalls(request, LONG_SLICE_MS);
       if (rejections) return undefined;
-      if (this.#budget.countAllowed(session, getCalls(checked)) < calls.length) return undefined;
+      if (this.#budget.countAllowed(getSender(context, session), getCalls(checked)) < calls.length)
+        return undefined;
       const applying = this.#append(request, checked);
       isAppended = node.proposer.flush() > session;
       return await applying;
@@ -296,7 +301,12 @@ export class CommandService implements Duty {
 
   #checkCalls(request: CommandRequest, maxCheckMs = Infinity): Findings {
     const findings: Findings = { maxCheckMs, checked: request.proposal, rejections: undefined };
-    for (const check of this.#options.checks.calls) check(request, findings);
+    const endWork = request.context.caller?.account?.startWork();
+    try {
+      for (const check of this.#options.checks.calls) check(request, findings);
+    } finally {
+      endWork?.();
+    }
     return findings;
   }
 
@@ -336,10 +346,13 @@ export class CommandService implements Duty {
     // The output of a schema may be larger than its input.
     checkRequestBytes(data.length, this.#options.maxMessageBytes);
     const applying = node.proposer.proposeStamped(data, context.caller);
-    if (valid.kind === 'command') this.#budget.add(valid.origin.session, valid.calls, applying);
+    if (valid.kind === 'command')
+      this.#budget.add(getSender(context, valid.origin.session), valid.calls, applying);
     return applying;
   }
 }
+
+const getSender = ({ caller }: CallContext, session: SessionId): Sender => caller?.account ?? session;
 
 /** The invalid calls of a proposal, with their errors. */
 type Rejections = ReadonlyMap<Call, unknown>;

@@ -3,9 +3,14 @@
  * other client waits for 50 s. So the leader estimates the time that its unapplied commands will take, from the
  * recent runs of the same operations. Commands beyond a budget wait before the log, where others can pass them.
  *
+ * All sessions of a user have one share. Twenty users with one slow command each would still fill the log for seconds,
+ * so the *slow users* together also keep to the budget.
+ *
  * The estimates only decide when a command is appended, never what it does.
  */
+import { createDeferred, type Deferred } from '../../base/index.js';
 import type { Call, SessionId } from '../../protocol/index.js';
+import type { Account } from '../../rpc/index.js';
 import type { TimedApplied } from '../node/pending-proposals.js';
 
 /** Enough to keep the leader busy while the next entries are replicated. */
@@ -16,38 +21,70 @@ const ENTRY_MS = 50;
 const UNKNOWN_MS = 1;
 /** The weight that the earlier runs of an operation keep after each entry. */
 const DECAY = 0.5;
+/** A user is slow while its recent commands have taken longer than this on average. */
+const SLOW_MS = 10;
 
-/** The recent runs of an operation. */
+/** A user, or the session of a trusted client. */
+export type Sender = Account | SessionId;
+
+/** The recent runs of an operation, or of a user. */
 interface Runs {
   count: number;
   durationMs: number;
 }
 
-/** The unapplied entries of a session. */
-interface Usage {
-  estimatedMs: number;
-  entryCount: number;
-  onRelease: (() => void) | undefined;
+/** Some unapplied entries. */
+class Usage {
+  estimatedMs = 0;
+  entryCount = 0;
+  #released: Deferred<void> | undefined;
+
+  add(estimatedMs: number): void {
+    this.estimatedMs += estimatedMs;
+    this.entryCount += 1;
+  }
+
+  release(estimatedMs: number): void {
+    this.estimatedMs -= estimatedMs;
+    this.entryCount -= 1;
+    this.#released?.resolve();
+    this.#released = undefined;
+  }
+
+  whenReleased(): Promise<void> {
+    this.#released ??= createDeferred();
+    return this.#released.promise;
+  }
 }
 
 export class LogBudget {
+  readonly #onApplied: (user: Account, durationMs: number) => void;
   /** Only valid calls are logged, so a caller cannot make up keys. */
   readonly #runs = new Map<number, Runs>();
-  readonly #usages = new Map<SessionId, Usage>();
-  #estimatedMs = 0;
+  /** The arguments of one user may make an operation slow that is fast for all others. */
+  readonly #userRuns = new WeakMap<Account, Runs>();
+  readonly #usages = new Map<Sender, Usage>();
+  readonly #total = new Usage();
+  readonly #ofSlowUsers = new Usage();
+
+  constructor(onApplied: (user: Account, durationMs: number) => void) {
+    this.#onApplied = onApplied;
+  }
 
   /**
-   * Returns how many of its next calls a session may append now. It may use the free budget, or an equal share of
-   * the whole budget. A session without an unapplied entry may always append one call.
+   * Returns how many of its next calls a sender may append now. It may use the free budget, or an equal share of
+   * the whole budget. A sender without an unapplied entry may append one call in any case, unless it is a slow user.
    */
-  countAllowed(session: SessionId, calls: readonly Call[]): number {
-    const usage = this.#usages.get(session);
+  countAllowed(sender: Sender, calls: readonly Call[]): number {
+    const slowMs = this.#getSlowMs(sender);
+    if (slowMs > 0 && this.#ofSlowUsers.estimatedMs >= BUDGET_MS) return 0;
+    const usage = this.#usages.get(sender);
     const shareMs = BUDGET_MS / (this.#usages.size + 1) - (usage?.estimatedMs ?? 0);
-    const roomMs = Math.max(BUDGET_MS - this.#estimatedMs, shareMs);
+    const roomMs = Math.max(BUDGET_MS - this.#total.estimatedMs, shareMs);
     let count = 0;
     let entryMs = 0;
     for (const call of calls) {
-      entryMs += this.#estimateMs(call);
+      entryMs += Math.max(slowMs, this.#estimateMs(call));
       if (entryMs > roomMs) break;
       count += 1;
       if (entryMs >= ENTRY_MS) break;
@@ -55,56 +92,60 @@ export class LogBudget {
     return usage ? count : Math.max(1, count);
   }
 
-  /** Resolves when the next entry of a session has been applied or has failed. For one caller per session. */
-  whenReleased(session: SessionId): Promise<void> | undefined {
-    const usage = this.#usages.get(session);
-    return usage && new Promise((resolve) => (usage.onRelease = resolve));
+  /** For a sender that may append nothing: resolves when an entry in its way has been applied or has failed. */
+  whenReleased(sender: Sender): Promise<void> {
+    return (this.#usages.get(sender) ?? this.#ofSlowUsers).whenReleased();
   }
 
   /** Counts an entry until it has been applied or has failed. */
-  add(session: SessionId, calls: readonly Call[], applying: Promise<TimedApplied>): void {
-    const usage = this.#usages.get(session) ?? { estimatedMs: 0, entryCount: 0, onRelease: undefined };
-    const estimatedMs = calls.reduce((sum, call) => sum + this.#estimateMs(call), 0);
-    this.#usages.set(session, usage);
-    this.#estimatedMs += estimatedMs;
-    usage.estimatedMs += estimatedMs;
-    usage.entryCount += 1;
-    this.#releaseAfter(applying, { session, usage, estimatedMs, keys: calls.map(getKey) });
+  add(sender: Sender, calls: readonly Call[], applying: Promise<TimedApplied>): void {
+    const own = this.#usages.get(sender) ?? new Usage();
+    const slowMs = this.#getSlowMs(sender);
+    const estimatedMs = calls.reduce((sum, call) => sum + Math.max(slowMs, this.#estimateMs(call)), 0);
+    const usages = slowMs > 0 ? [this.#total, this.#ofSlowUsers, own] : [this.#total, own];
+    this.#usages.set(sender, own);
+    for (const usage of usages) usage.add(estimatedMs);
+    this.#releaseAfter(applying, { sender, usages, estimatedMs, keys: calls.map(getKey) });
   }
 
   /** Apart from {@link add}, so that its closures do not keep the arguments of the calls. */
   #releaseAfter(
     applying: Promise<TimedApplied>,
-    entry: { session: SessionId; usage: Usage; estimatedMs: number; keys: readonly number[] },
+    entry: { sender: Sender; usages: readonly Usage[]; estimatedMs: number; keys: readonly number[] },
   ): void {
-    const { estimatedMs, keys, session, usage } = entry;
+    const { estimatedMs, keys, sender, usages } = entry;
     const release = (): void => {
-      this.#estimatedMs -= estimatedMs;
-      usage.estimatedMs -= estimatedMs;
-      usage.entryCount -= 1;
-      if (usage.entryCount === 0) this.#usages.delete(session);
-      usage.onRelease?.();
+      for (const usage of usages) usage.release(estimatedMs);
+      if (this.#usages.get(sender)?.entryCount === 0) this.#usages.delete(sender);
     };
     applying.then(({ durationMs }) => {
-      if (durationMs !== undefined) this.#record(keys, durationMs);
+      if (durationMs !== undefined) this.#record(sender, keys, durationMs);
       return release();
     }, release);
   }
 
   /** Divides the time of an entry equally among its calls. */
-  #record(keys: readonly number[], durationMs: number): void {
-    for (const key of new Set(keys)) {
-      const earlier = this.#runs.get(key) ?? { count: 0, durationMs: 0 };
-      this.#runs.set(key, {
-        count: DECAY * earlier.count + keys.length,
-        durationMs: DECAY * earlier.durationMs + durationMs,
-      });
-    }
+  #record(sender: Sender, keys: readonly number[], durationMs: number): void {
+    const addTo = (earlier: Runs = { count: 0, durationMs: 0 }): Runs => ({
+      count: DECAY * earlier.count + keys.length,
+      durationMs: DECAY * earlier.durationMs + durationMs,
+    });
+    for (const key of new Set(keys)) this.#runs.set(key, addTo(this.#runs.get(key)));
+    if (typeof sender === 'number') return;
+    this.#userRuns.set(sender, addTo(this.#userRuns.get(sender)));
+    this.#onApplied(sender, durationMs);
   }
 
   #estimateMs(call: Call): number {
     const runs = this.#runs.get(getKey(call));
     return runs ? runs.durationMs / runs.count : UNKNOWN_MS;
+  }
+
+  /** Returns the average time of the commands of a slow user; 0 for any other sender. */
+  #getSlowMs(sender: Sender): number {
+    const runs = typeof sender === 'number' ? undefined : this.#userRuns.get(sender);
+    const averageMs = runs ? runs.durationMs / runs.count : 0;
+    return averageMs > SLOW_MS ? averageMs : 0;
   }
 }
 

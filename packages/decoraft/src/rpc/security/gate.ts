@@ -244,9 +244,9 @@ export class Pass {
     return result;
   }
 
-  /** Runs synchronous work as soon as the user's quota allows. */
+  /** Runs synchronous work in the user's turn, as soon as its quota allows. */
   work<Result>(work: () => Result): Result | Promise<Result> {
-    return this.account?.whenReady()?.then(() => this.work(work)) ?? this.measure(work);
+    return this.account ? this.account.runWhenReady(work) : work();
   }
 
   measure<Result>(work: () => Result): Result {

@@ -6,8 +6,9 @@
  *
  * - Resources that the user holds. By the rule in `base/ledger.ts`, a request for too many is refused with
  *   `Overloaded`.
- * - Processor time that the server spends on the user. Above its quota, the user's requests wait. Only those that
- *   another node forwards are refused, with a time to retry.
+ * - Time that the `WorkScheduler` cannot share: the user's work in the log, which every replica repeats in order; its
+ *   bytes on the network; and its overruns, if a lighter caller has had to wait for them. Above its quota, the user's
+ *   requests wait. Only those that another node forwards are refused, with a time to retry.
  * - Bytes that the user adds to the Raft logs of the groups that this node leads, and so to their backups.
  *   Above its quota, the user's commands are refused, and the work that was accepted slows down.
  * - Lines in the server's log. Above its quota, they are dropped.
@@ -17,6 +18,7 @@
 import {
   assertSynchronous,
   BACKEND_ROLE,
+  captureContext,
   type Clock,
   createChildLogger,
   createRefusal,
@@ -24,7 +26,6 @@ import {
   getAccountHolder,
   getErrorMessage,
   is,
-  Ledger,
   type LimitName,
   LIMITS,
   type Logger,
@@ -35,7 +36,8 @@ import {
   type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
-import { getCpuMs, type WorkStart, WorkTimer } from './work-timer.js';
+import type { Overrun } from '../overruns.js';
+import { PAUSE_CHECK_MS, type WorkScheduler } from '../work-scheduler.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas extends StoredQuotas {
@@ -56,7 +58,10 @@ export interface Quotas extends StoredQuotas {
   readonly subscriptions: number;
   /** The results of live queries; separately, the unacknowledged replies and events of each group. */
   readonly keptBytes: number;
-  /** Milliseconds of processor time per second that the node spends on the user, averaged over about five seconds. */
+  /**
+   * Milliseconds per second, averaged over about five seconds, for the user's commands, timers and messages, and for
+   * its traffic. Of any other call, only the time above 10 ms counts, and only if a lighter caller has waited for it.
+   */
   readonly workMs: number;
   /** Bytes per hour that the node appends to the log for the user. An idle user may use them all at once. */
   readonly loggedBytes: number;
@@ -118,15 +123,19 @@ export function withoutReserve(limit: number): number {
 
 /** An idle user may work ahead of its quota by this time. */
 const BURST_MS = 5_000;
-/** Even then, it gets half of the event loop, in slices of half this time. Far below an election timeout. */
-const SLICE_MS = 20;
 /**
  * Longer work counts as this long: the process may have been suspended, and the user's connections must
  * survive.
  */
 const MAX_WORK_MS = 1_500;
-/** The longest delay that only a crowd causes. Below the timeout of a call, which may have paid for a pause. */
-const MAX_CROWD_DELAY_MS = 4_000;
+/** For one second per minute, longer work counts as this long: it may have met a garbage collection, or cold code. */
+const EXCUSED_WORK_MS = 100;
+const EXCUSE_MS = 1_000;
+const EXCUSE_PERIOD_MS = 60_000;
+/** Reading the processor time is a system call. So a reading serves for this long, and shorter work needs none. */
+const CPU_RESOLUTION_MS = 5;
+/** The kind of work for the scheduler. */
+const REQUESTS = 'requests of users';
 /** A delay of this length is logged. */
 const NOTICEABLE_DELAY_MS = 1_000;
 
@@ -140,6 +149,42 @@ const ACCEPTED_SHARE = 1 / 4;
 /** The causes of log entries that cannot be refused, and therefore wait. */
 export type AcceptedWork = 'acknowledgements' | 'steps' | 'turns';
 
+/** Work that a quota pays for over time (the generic cell rate algorithm, ITU-T I.371). */
+class WorkDebt {
+  #paidMs = -Infinity;
+  #excusedAtMs = -Infinity;
+
+  /** The time from which a new debt would be equal to this one. */
+  get endMs(): number {
+    return Math.max(this.#paidMs, this.#excusedAtMs + EXCUSE_PERIOD_MS);
+  }
+
+  add(workMs: number, quotas: Quotas, nowMs: number): void {
+    const countedMs = Math.min(workMs, MAX_WORK_MS);
+    // The work has happened before now, and that time has paid for a part of it.
+    this.#paidMs = Math.max(this.#paidMs, nowMs - countedMs) + (countedMs * 1_000) / quotas.workMs;
+  }
+
+  addMeasured(workMs: number, quotas: Quotas, nowMs: number): void {
+    if (workMs > EXCUSED_WORK_MS && nowMs >= this.#excusedAtMs + EXCUSE_PERIOD_MS) this.#excusedAtMs = nowMs;
+    const isExcused = nowMs < this.#excusedAtMs + EXCUSE_MS;
+    this.add(isExcused ? Math.min(workMs, EXCUSED_WORK_MS) : workMs, quotas, nowMs);
+  }
+
+  getDelayMs(nowMs: number): number {
+    return Math.max(0, Math.ceil(this.#paidMs - BURST_MS - nowMs));
+  }
+}
+
+/** Shared by all accounts of a server. */
+interface AccountScope {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly scheduler: WorkScheduler;
+  /** Returns a recent reading of the processor time. */
+  readonly readCpuMs: (nowMs: number) => number;
+}
+
 /** The usage of one user. */
 export class Account {
   /** The ID of the principal. */
@@ -148,24 +193,21 @@ export class Account {
   readonly logger: ThrottledLogger;
   quotas = DEFAULT_QUOTAS;
   readonly #clock: Clock;
-  readonly #shared: UserLoad;
+  readonly #scope: AccountScope;
   readonly #held = new Map<Resource, number>();
-  /**
-   * The times at which all work is paid for, at the two rates (the generic cell rate algorithm, ITU-T I.371).
-   */
-  #paidMs = -Infinity;
-  #slicePaidMs = -Infinity;
+  readonly #debt = new WorkDebt();
+  /** For work that others may have caused, such as the later runs of live queries. It delays no request. */
+  #backgroundDebt: WorkDebt | undefined;
   /** The time at which all logged bytes are paid for. */
   #logPaidMs = -Infinity;
   readonly #pausedUntilMs = { acknowledgements: -Infinity, steps: -Infinity, turns: -Infinity };
-  /** Set during {@link measure}. */
-  #workStart: WorkStart | undefined;
   #waiting: Promise<void> | undefined;
   #loggedDelayEndMs = -Infinity;
 
-  constructor(id: string, clock: Clock, logger: Logger, shared: UserLoad) {
+  constructor(id: string, scope: AccountScope) {
+    const { clock, logger } = scope;
     this.id = id;
-    this.#shared = shared;
+    this.#scope = scope;
     this.#clock = clock;
     this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
   }
@@ -177,7 +219,7 @@ export class Account {
 
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
-    const paidMs = Math.max(this.#paidMs, this.#logPaidMs);
+    const paidMs = Math.max(this.#debt.endMs, this.#backgroundDebt?.endMs ?? -Infinity, this.#logPaidMs);
     return this.#held.size === 0 && this.logger.isIdle && paidMs <= this.#clock.monotonicMs();
   }
 
@@ -248,56 +290,58 @@ export class Account {
     return `has used its quota of ${quota}; raise quotas.loggedBytes in startNode`;
   }
 
-  /** Adds work that cannot be measured here, or that other nodes repeat. */
+  /** Adds an estimate of work that cannot be measured here. */
   spend(workMs: number): void {
-    const nowMs = this.#clock.monotonicMs();
-    const countedMs = Math.min(workMs, MAX_WORK_MS);
-    // The work has happened before now, and that time has paid for a part of it.
-    const startMs = nowMs - countedMs;
-    const fromMs = Math.max(this.#paidMs, startMs);
-    const costMs = (countedMs * 1_000) / this.quotas.workMs;
-    const inCrowdMs = Math.min(fromMs + costMs * this.#shared.price, nowMs + BURST_MS + MAX_CROWD_DELAY_MS);
-    this.#paidMs = Math.max(fromMs + costMs, inCrowdMs);
-    const sliceRate = Math.max(0.5, this.quotas.workMs / 1_000);
-    this.#slicePaidMs = Math.max(this.#slicePaidMs, startMs) + countedMs / sliceRate;
+    this.#debt.add(workMs, this.quotas, this.#clock.monotonicMs());
   }
 
-  /** Returns a function that spends the time from now until its call. */
+  /**
+   * Begins work for the log. Returns a function that spends the processor time until its call. On an overloaded host,
+   * the process is suspended for most of the elapsed time, and no user has caused that.
+   */
   startWork(): () => void {
-    const start = this.#shared.timer.start();
-    return () => void this.#spendSince(start);
+    const { clock, readCpuMs } = this.#scope;
+    const startMs = clock.monotonicMs();
+    const startCpuMs = readCpuMs(startMs);
+    return () => {
+      const nowMs = clock.monotonicMs();
+      const elapsedMs = nowMs - startMs;
+      const cpuMs = elapsedMs < CPU_RESOLUTION_MS ? elapsedMs : readCpuMs(nowMs) - startCpuMs;
+      // The processor time includes other threads.
+      this.#debt.addMeasured(Math.min(elapsedMs, cpuMs), this.quotas, nowMs);
+    };
   }
 
-  /** Adds work that has occupied the event loop until now. Returns the start of the next work. */
-  #spendSince(start: WorkStart): WorkStart {
-    const end = this.#shared.timer.start();
-    const elapsedMs = Math.min(end.timeMs - start.timeMs, MAX_WORK_MS);
-    const workMs = Math.min(getCpuMs(start, end), MAX_WORK_MS);
-    this.#shared.add(this.id, workMs, elapsedMs, end.timeMs);
-    this.spend(workMs);
-    return end;
+  /** Spends an overrun for which a lighter caller has waited. */
+  spendOverrun({ excessMs, kind }: Overrun): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (kind === undefined) return this.#debt.addMeasured(excessMs, this.quotas, nowMs);
+    this.#backgroundDebt ??= new WorkDebt();
+    this.#backgroundDebt.addMeasured(excessMs, this.quotas, nowMs);
+    const delayMs = this.#backgroundDebt.getDelayMs(nowMs);
+    this.#scope.scheduler.pause(kind, this.id, delayMs);
+    this.#logDelay(delayMs, kind);
   }
 
-  /** Runs synchronous work and spends its duration. Nested calls count once. */
+  /** Runs synchronous work that the user has requested. An overrun may delay its later requests. */
   measure<Result>(work: () => Result): Result {
-    if (this.#workStart) return work();
-    this.#workStart = this.#shared.timer.start();
-    try {
-      return work();
-    } finally {
-      this.#spendMeasured();
-      this.#workStart = undefined;
-    }
+    return this.#scope.scheduler.runRequested(this.id, work);
+  }
+
+  /** Like {@link measure}, but in the user's next turn, which may be now. So it may throw or reject. */
+  runInTurn<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
+    const runInContext = captureContext();
+    return this.#scope.scheduler.run(REQUESTS, this.id, () => runInContext(() => this.measure(work)));
+  }
+
+  /** Like {@link runInTurn}, and also waits for the quota. */
+  runWhenReady<Result>(work: () => Result): Result | Promise<Result> {
+    return this.runInTurn(() => this.whenReady()?.then(() => this.runWhenReady(work)) ?? work());
   }
 
   /** Returns the time until the server may work for the user again; 0 if it may now. */
   getDelayMs(): number {
-    this.#spendMeasured();
-    const nowMs = this.#clock.monotonicMs();
-    // A user that has hardly worked passes the busy ones.
-    const sharedMs = this.#shared.paidMs - (this.#paidMs - nowMs > SLICE_MS ? 1 : 2) * SLICE_MS;
-    const readyMs = Math.max(this.#paidMs - BURST_MS, this.#slicePaidMs - SLICE_MS, sharedMs);
-    return Math.max(0, Math.ceil(readyMs - nowMs));
+    return this.#debt.getDelayMs(this.#clock.monotonicMs());
   }
 
   /**
@@ -307,87 +351,37 @@ export class Account {
   whenReady(): Promise<void> | undefined {
     const delayMs = this.getDelayMs();
     if (delayMs === 0) return undefined;
-    if (delayMs >= NOTICEABLE_DELAY_MS) this.#logDelay(delayMs);
-    // Short, so that no timer outlasts a closed server for long.
-    return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(
+    this.#logDelay(delayMs, REQUESTS);
+    return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, PAUSE_CHECK_MS)).then(
       () => (this.#waiting = undefined),
     ));
   }
 
   /** Logs each delay once, although the waiting requests check it again every 100 ms. */
-  #logDelay(delayMs: number): void {
+  #logDelay(delayMs: number, kind: Overrun['kind']): void {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs < this.#loggedDelayEndMs) return;
+    if (delayMs < NOTICEABLE_DELAY_MS || nowMs < this.#loggedDelayEndMs) return;
     this.#loggedDelayEndMs = nowMs + delayMs;
     this.logger.log(
       'warn',
-      `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; raise quotas.workMs in startNode if its calls are honest`,
+      `a user waits ${delayMs} ms, because its commands, traffic or slow calls exceed its quota of ${this.quotas.workMs} workMs; make its slowest calls cheaper, or raise quotas.workMs in startNode`,
+      { kind },
     );
-  }
-
-  #spendMeasured(): void {
-    if (this.#workStart) this.#workStart = this.#spendSince(this.#workStart);
-  }
-}
-
-/** The slices of many users add up, so together they leave the rest of the event loop to heartbeats and probes. */
-const SHARED_RATE = 0.8;
-const PRICE_PERIOD_MS = 1_000;
-/** The price falls while the measured work of users takes less than this part of a period. */
-const CALM = 0.2;
-/** The price rises above this part. Sockets, replication and garbage take about as much time again. */
-const CROWDED = 1 / 3;
-/** One user counts with at most this part, so that neither a burst nor a raised quota makes a crowd. */
-const MAX_SHARE = 0.125;
-const RISE = 4;
-const FALL = 1.25;
-const MAX_PRICE = 32;
-
-/** The work of all users of a server. Twenty users within their quotas would take all of its time. */
-class UserLoad {
-  readonly timer: WorkTimer;
-  /** The time at which all measured work is paid for, at {@link SHARED_RATE}. */
-  paidMs = -Infinity;
-  /** Divides every quota of work. The busiest users reach theirs first, so the shares are max-min fair. */
-  price = 1;
-  #sinceMs: number;
-  #workMs = new Ledger();
-
-  constructor(clock: Clock) {
-    this.timer = new WorkTimer(clock);
-    this.#sinceMs = clock.monotonicMs();
-  }
-
-  /** Heartbeats need the event loop on a slow host too, so the shared rate counts the elapsed time. */
-  add(user: string, workMs: number, elapsedMs: number, nowMs: number): void {
-    this.paidMs = Math.max(this.paidMs, nowMs - elapsedMs) + elapsedMs / SHARED_RATE;
-    this.#workMs.add(user, workMs);
-    if (nowMs - this.#sinceMs >= PRICE_PERIOD_MS) this.#endPeriod(nowMs - this.#sinceMs);
-  }
-
-  #endPeriod(durationMs: number): void {
-    let load = 0;
-    for (const [, workMs] of this.#workMs.entries()) load += Math.min(workMs / durationMs, MAX_SHARE);
-    if (load > CROWDED) this.price = Math.min(this.price * RISE, MAX_PRICE);
-    else if (load < CALM) this.price = Math.max(this.price / FALL ** (durationMs / PRICE_PERIOD_MS), 1);
-    this.#workMs = new Ledger();
-    this.#sinceMs += durationMs;
   }
 }
 
 /** The accounts of one server. */
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
-  readonly #shared: UserLoad;
+  readonly #scope: AccountScope;
   readonly #getQuotas: (principal: Principal) => Quotas | 'unlimited';
-  readonly #clock: Clock;
-  readonly #logger: Logger;
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger) {
-    this.#clock = clock;
-    this.#logger = logger;
-    this.#shared = new UserLoad(clock);
+  constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger, scheduler: WorkScheduler) {
+    this.#scope = { clock, logger, scheduler, readCpuMs: createCpuReader(clock) };
+    scheduler.overruns.onWaitedFor = (overrun) => {
+      if (typeof overrun.source === 'string') this.#accounts.get(overrun.source)?.spendOverrun(overrun);
+    };
     if (typeof option === 'function') {
       this.#getQuotas = (principal) => this.#callOption(option, principal);
     } else {
@@ -402,8 +396,7 @@ export class Accounts {
     if (quotas === 'unlimited') return undefined;
     const { id } = principal;
     let account = this.#accounts.get(id);
-    if (!account)
-      this.#accounts.set(id, (account = new Account(id, this.#clock, this.#logger, this.#shared)));
+    if (!account) this.#accounts.set(id, (account = new Account(id, this.#scope)));
     account.quotas = quotas;
     return account;
   }
@@ -419,10 +412,21 @@ export class Accounts {
       if (given === undefined && isBackend(principal)) return 'unlimited';
       return given === 'unlimited' ? given : resolveQuotas(given);
     } catch (thrown) {
-      this.#logger.log('error', `quotas() failed, so the defaults apply: ${getErrorMessage(thrown)}`);
+      this.#scope.logger.log('error', `quotas() failed, so the defaults apply: ${getErrorMessage(thrown)}`);
       return isBackend(principal) ? 'unlimited' : DEFAULT_QUOTAS;
     }
   }
+}
+
+function createCpuReader(clock: Clock): (nowMs: number) => number {
+  let readAtMs = -Infinity;
+  let cpuMs = 0;
+  return (nowMs) => {
+    if (nowMs - readAtMs < CPU_RESOLUTION_MS) return cpuMs;
+    readAtMs = nowMs;
+    cpuMs = clock.cpuMs?.() ?? nowMs;
+    return cpuMs;
+  };
 }
 
 const isBackend = ({ roles }: Principal): boolean => roles.includes(BACKEND_ROLE);

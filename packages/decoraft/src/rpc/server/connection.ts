@@ -34,8 +34,7 @@ import type { Seat } from '../security/seats.js';
 import type { ConnectionInfo } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
-/** Estimates of work that no handler measures: sockets and TLS. */
-const MESSAGE_WORK_MS = 0.05;
+/** An estimate of work that the scheduler does not see: sockets and TLS. */
 const BYTE_WORK_MS = 10 / (1 << 20);
 
 /** The large results of a backend's users may fill this part of `maxBufferedBytes`. The rest is for small ones. */
@@ -99,7 +98,7 @@ export class ResponseWriter {
           'limits.maxMessageBytes',
       );
     }
-    this.#account?.spend(payload.length * BYTE_WORK_MS);
+    if (kind === 'reply') this.charge(payload);
     if (
       payload.length > SMALL_RESULT_BYTES &&
       this.#sink.bufferedBytes + payload.length > this.#maxUnsentBytes
@@ -108,6 +107,11 @@ export class ResponseWriter {
       throw new DecoraftError('Overloaded', message);
     }
     writePayload(this.#sink, kind, requestId, payload);
+  }
+
+  /** Counts a payload towards the quota of the user that has requested it. */
+  charge(payload: Uint8Array): void {
+    this.#account?.spend(payload.length * BYTE_WORK_MS);
   }
 
   /** Sends a handler's result, or an error if it cannot be sent. */
@@ -299,7 +303,7 @@ export class ServerConnection implements ConnectionEvents {
       );
     this.#inbox.add(new ByteReader(message));
     if (!this.#isWaiting) this.#handleInbox(account);
-    account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);
+    account.spend(message.length * BYTE_WORK_MS);
   }
 
   /** Handles frames as fast as the user's quota and the scheduler allow, and its client reads the responses. */
@@ -307,8 +311,8 @@ export class ServerConnection implements ConnectionEvents {
     const { scheduler } = this.#scope;
     while (this.#inbox.size > 0 && !this.#hasEnded) {
       const ready = this.#whenWritable();
-      if (!ready && scheduler.mayRunNow(USER_FRAMES)) {
-        scheduler.runNow(() => this.#handleNextFrame(account));
+      if (!ready && scheduler.mayRunNow(USER_FRAMES, account.id)) {
+        scheduler.runNow(() => this.#handleNextFrame(account), USER_FRAMES, account.id);
         continue;
       }
       if (!this.#isWaiting) this.#connection.pause();

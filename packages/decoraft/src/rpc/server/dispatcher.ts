@@ -21,7 +21,7 @@ import type { RpcLimits } from '../limits.js';
 import { findWorkRefusal, type Gate, type Pass, type Visitor } from '../security/gate.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
 import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
-import type { WorkScheduler } from '../work-scheduler.js';
+import { createNoTimeError, type WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
 import type { RegisteredMethod, ServiceRegistry } from './service-registry.js';
@@ -118,6 +118,7 @@ export class Dispatcher {
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
     this.#waiting = new WaitingRequests({
       scope,
+      connectionId: connection.id,
       limiter: this.#limiter,
       start: (frame) => {
         try {
@@ -150,7 +151,8 @@ export class Dispatcher {
       if (this.#scope.isDraining) throw new DecoraftError('Unavailable', SHUTTING_DOWN);
       const registered = registry.resolve(frame.service, frame.method);
       if (hasTurn || registered.bare.scheduling === 'none') this.#start(frame, registered);
-      else if (scheduler.mayRunNow(frame.service)) scheduler.runNow(() => this.#start(frame, registered));
+      else if (scheduler.mayRunNow(frame.service))
+        scheduler.runNow(() => this.#start(frame, registered), frame.service, this.#connection.id);
       else this.#waiting.add(frame);
     } catch (thrown) {
       if (thrown instanceof MalformedBytes) throw thrown;
@@ -229,7 +231,10 @@ export class Dispatcher {
     try {
       result = this.#callHandler(registered, call, () =>
         call.pass.isActing
-          ? this.#runInTurn(requestId, call, () => method.handle(payload, call))
+          ? this.#runInTurn(requestId, call, () => {
+              if (runsApplicationCode(registered)) this.#scope.scheduler.followMicrotasks();
+              return method.handle(payload, call);
+            })
           : method.handle(payload, call),
       );
     } catch (thrown) {
@@ -311,26 +316,39 @@ export class Dispatcher {
   }
 
   /**
-   * Starts the request of a backend's user when that user's quota allows it. Meanwhile, the connection serves the
-   * others. Rejects if the request ends before that.
+   * Starts the request of a backend's user in that user's turn, when its quota allows it. Meanwhile, the connection
+   * serves the others. Rejects if the request ends before that.
    */
   async #runInTurn<Result>(
     requestId: number,
     call: IncomingCall,
     start: () => Result | Promise<Result>,
   ): Promise<Result> {
-    const { clock } = this.#scope;
+    const { clock, scheduler } = this.#scope;
+    const { account } = call.pass;
     const untilMs = Math.min(call.deadlineMs, clock.monotonicMs() + MAX_TURN_WAIT_MS);
-    for (let ready = this.#whenReady(call); ready; ready = this.#whenReady(call)) {
-      await ready;
-      call.signal.throwIfAborted();
-      const refusal = findWorkRefusal(call.pass.account, Math.max(0, untilMs - clock.monotonicMs()));
-      if (!refusal) continue;
+    const refuse = (refusal: DecoraftError): never => {
       this.#responses.refuse(requestId, refusal);
       this.#drop(requestId, refusal);
       throw refusal;
-    }
-    return call.pass.measure(start);
+    };
+    const retryAfter = async (ready: Promise<void>): Promise<Result> => {
+      await ready;
+      call.signal.throwIfAborted();
+      const refusal = findWorkRefusal(account, Math.max(0, untilMs - clock.monotonicMs()));
+      return refusal ? refuse(refusal) : attempt();
+    };
+    const attempt = (): Result | Promise<Result> => {
+      const isOverdue = scheduler.limitWait(call.remainingMs);
+      const takeTurn = (): Result | Promise<Result> => {
+        if (!call.isAwaited) throw call.signal.reason;
+        const ready = this.#whenReady(call);
+        if (ready) return retryAfter(ready);
+        return isOverdue() ? refuse(createNoTimeError('this call')) : start();
+      };
+      return account ? account.runInTurn(takeTurn) : takeTurn();
+    };
+    return attempt();
   }
 
   #whenReady({ pass }: IncomingCall): Promise<void> | undefined {
@@ -426,10 +444,11 @@ export class Dispatcher {
     }
     const tooLarge = registered.serviceLimiter?.checkPayload(payload.length);
     if (tooLarge) throw tooLarge;
-    const { clock } = this.#scope;
+    const { clock, scheduler } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : (nowMs ?? clock.monotonicMs()) + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
     const pass = this.#visitor.begin(decoded);
+    if (registered.bare.scheduling !== 'none') scheduler.overruns.recordCall(pass.account?.id);
     if (pass.caller) admit(pass, registered, payload);
     return new IncomingCall(pass, this.#connection, decoded, deadlineMs, clock);
   }

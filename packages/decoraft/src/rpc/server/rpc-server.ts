@@ -164,7 +164,8 @@ export class RpcServer {
     this.#address = address;
     this.#routes = new HttpRoutes(new ThrottledLogger(logger, clock));
     const workClock = clock === systemClock ? { ...clock, cpuMs: readCpuMs } : clock;
-    const accounts = new Accounts(options.quotas, workClock, new ThrottledLogger(logger, clock));
+    const scheduler = new WorkScheduler(clock, options.soon ?? afterEventLoopTurn);
+    const accounts = new Accounts(options.quotas, workClock, new ThrottledLogger(logger, clock), scheduler);
     const gate = new Gate(authenticator, accounts, limits);
     const sockets = webSocketListener({
       origins,
@@ -190,7 +191,7 @@ export class RpcServer {
         maxClientCount: limits.maxServerCalls,
         maxClientBytes: limits.maxInFlightBytes,
       }),
-      scheduler: new WorkScheduler(clock, options.soon ?? afterEventLoopTurn),
+      scheduler,
       clock,
       logger,
       get isDraining() {

@@ -181,7 +181,11 @@ function respondWithStream(
   const { frame, method, open, responses, whenWritable } = options;
   const { creditBytes, requestId } = frame;
   open.stream = new ResponseStream(creditBytes, {
-    item: (item) => responses.send('item', requestId, item),
+    item(item) {
+      responses.send('item', requestId, item);
+      // A method that schedules its own items pushes them, so other users may have caused them.
+      if (!method.scheduling) responses.charge(item);
+    },
     end: () => responses.end(requestId),
     fail: (thrown) => responses.fail(requestId, thrown, open.fullName),
     whenWritable,
@@ -189,7 +193,9 @@ function respondWithStream(
   return open.stream.run(method.scheduling ? handle : () => produceInTurns(handle(), options));
 }
 
-/** Requests each item in a turn of the connection. A generator would otherwise compute a whole window at once. */
+const getSource = ({ call }: ActiveStream): string | number => call.pass.account?.id ?? call.connection.id;
+
+/** Requests each item in a turn of the caller. A generator would otherwise compute a whole window at once. */
 function produceInTurns(
   items: AsyncIterable<Uint8Array>,
   { isPending, open, scheduler }: StreamRunOptions,
@@ -206,19 +212,19 @@ function produceInTurns(
     [Symbol.asyncIterator]() {
       return this;
     },
-    next: () => Promise.resolve(scheduler.run(STREAM_ITEMS, open.call.connection, produce)),
+    next: () => Promise.resolve(scheduler.run(STREAM_ITEMS, getSource(open), produce)),
     return: async () => iterator.return?.() ?? END,
   };
 }
 
-/** Passes each item of the caller to the handler in a turn of the connection. */
+/** Passes each item of the caller to the handler in a turn of the caller. */
 function readInTurns({ method, open, scheduler }: StreamRunOptions): AsyncIterable<Uint8Array> {
   if (method.scheduling) return getPayloads(open);
   const iterator = getPayloads(open)[Symbol.asyncIterator]();
   const inTurns: AsyncIterator<Uint8Array> = {
     async next() {
       const result = await iterator.next();
-      await scheduler.run(STREAM_ITEMS, open.call.connection, () => scheduler.followMicrotasks());
+      await scheduler.run(STREAM_ITEMS, getSource(open), () => scheduler.followMicrotasks());
       return result;
     },
     return: async () => iterator.return?.() ?? END,

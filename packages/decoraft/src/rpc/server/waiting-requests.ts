@@ -7,6 +7,7 @@ const NO_TIME = createNoTimeError('this call');
 
 interface WaitingRequestsOptions {
   readonly scope: { readonly clock: Clock; readonly scheduler: WorkScheduler };
+  readonly connectionId: number;
   /** The connection's share of the server's memory. */
   readonly limiter: { tryAcquire(bytes: number): boolean; release(bytes: number): void };
   /** Neither function may throw. */
@@ -39,13 +40,13 @@ export class WaitingRequests {
 
   /** @throws DecoraftError `Overloaded` if the connection has used its share of the server. */
   add(frame: RequestFrame): void {
-    const { limiter, scope } = this.#options;
+    const { connectionId, limiter, scope } = this.#options;
     const key = frame.kind === 'send' ? --this.#lastOneWayKey : frame.requestId;
     if (this.#requests.has(key)) throw new MalformedBytes(`request ID ${key} is already in use`);
     if (!limiter.tryAcquire(frame.payload.length)) throw NO_TIME;
     this.#requests.set(key, { frame, sinceMs: scope.clock.monotonicMs() });
     const isOverdue = scope.scheduler.limitWait(frame.remainingMs);
-    scope.scheduler.enqueue(frame.service, this, () => this.endWait(key, isOverdue()));
+    scope.scheduler.enqueue(frame.service, connectionId, () => this.endWait(key, isOverdue()));
   }
 
   /** Starts or refuses a request, if it still waits. */

@@ -1,0 +1,62 @@
+import type { Clock } from '../base/index.js';
+
+/** The part of one piece of work above this time is an overrun. */
+const OVERRUN_MS = 10;
+/** A call that starts this early in the slice after an overrun has waited for that overrun. */
+const WAITED_WITHIN_MS = 10;
+/** The overruns of a source count against it for this long, when it waits for those of others. */
+const MEMORY_MS = 5_000;
+/** A source is lighter than another if its own overrun was shorter by this factor. */
+const LIGHTER_FACTOR = 4;
+
+export interface Overrun {
+  readonly source: unknown;
+  /** Absent for the work of `WorkScheduler.runRequested`. */
+  readonly kind: string | number | undefined;
+  readonly excessMs: number;
+  readonly endMs: number;
+}
+
+/**
+ * Finds the long pieces of work for which a lighter caller has had to wait. All others have harmed no caller: the node
+ * was idle, or equally heavy sources have shared its time.
+ */
+export class Overruns {
+  /** Receives each such overrun once. */
+  onWaitedFor: ((overrun: Overrun) => void) | undefined;
+  readonly #clock: Clock;
+  /** The oldest first. */
+  readonly #recent: Overrun[] = [];
+  #unreported: Overrun | undefined;
+  /** The start of the first slice after that overrun. */
+  #resumedMs = Infinity;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  recordWork(source: unknown, kind: Overrun['kind'], durationMs: number): void {
+    if (durationMs <= OVERRUN_MS) return;
+    const endMs = this.#clock.monotonicMs();
+    this.#unreported = { source, kind, excessMs: durationMs - OVERRUN_MS, endMs };
+    this.#resumedMs = Infinity;
+    this.#recent.push(this.#unreported);
+    while (this.#recent[0]!.endMs < endMs - MEMORY_MS) this.#recent.shift();
+  }
+
+  recordSlice(): void {
+    if (this.#resumedMs === Infinity) this.#resumedMs = this.#clock.monotonicMs();
+  }
+
+  /** Must be called when a call starts. @param caller Its source, if that is known. */
+  recordCall(caller?: unknown): void {
+    const overrun = this.#unreported;
+    if (!overrun) return;
+    const hasWaited = this.#clock.monotonicMs() - this.#resumedMs <= WAITED_WITHIN_MS;
+    const isAsHeavy = ({ excessMs, source }: Overrun): boolean =>
+      source === caller && excessMs * LIGHTER_FACTOR >= overrun.excessMs;
+    if (hasWaited && this.#recent.some(isAsHeavy)) return;
+    this.#unreported = undefined;
+    if (hasWaited) this.onWaitedFor?.(overrun);
+  }
+}
