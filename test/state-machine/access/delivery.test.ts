@@ -120,5 +120,5 @@ it('refuses that event even if the rule has admitted this token to a later one',
   run(setMembers(), WRITE, setMembers('ada'));
   subscribe(ADA, 'onWrittenForStaff');
   run(WRITE, setMembers());
-  expect(await item).toContain('PermissionDenied');
+  expect(await item).toEqual([...DENIED, ...DENIED]);
 });

@@ -249,9 +249,9 @@ class DepotLog extends GroupLog {
 
   constructor(name?: string, parent?: GroupLog) {
     super(name, parent, createReplica());
-    this.replica.dispatcher.observers.cmd = () => ({
+    this.replica.dispatcher.findObserver = (kind) => ({
       started() {},
-      ended: (hasFailed) => (this.rollbacks += Number(hasFailed)),
+      ended: (hasFailed) => (this.rollbacks += Number(hasFailed && kind === 'cmd')),
     });
   }
 
