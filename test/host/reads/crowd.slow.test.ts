@@ -55,7 +55,7 @@ describe.each<Path>(['the same addresses', 'a load balancer'])('pages with %s', 
     const { arrivalsMs, cluster, counts } = await startCrowd(path);
     await expectSpread(cluster);
     await cluster.closeNode('a');
-    expect(arrivalsMs.at(-1)! - arrivalsMs[0]!).toBeGreaterThan(100);
+    expect(arrivalsMs.at(-1)! - arrivalsMs[0]!).toBeGreaterThan(500);
     await cluster.startNode('a');
     for (const id of ['b', 'c']) {
       await cluster.pass(1_000);

@@ -23,6 +23,7 @@ import { freePeers, until } from '../../support/node-process.js';
 
 /** Each node must have this share of the viewers. A third would be even. */
 const MIN_SHARE = 0.2;
+const MAX_SPREAD_MS = 300_000;
 
 const { values } = parseArgs({
   options: {
@@ -128,9 +129,13 @@ function countViewers(): Promise<number[]> {
 
 /** Waits until each node has its share, and no viewer moves any more. */
 async function untilSpread(): Promise<void> {
-  await until('each node has its share of the viewers', async () => {
-    const before = await countViewers();
-    await pause(3_000);
-    return (await countViewers()).every((count, at) => count === before[at] && count >= MIN_SHARE * users);
-  });
+  await until(
+    'each node has its share of the viewers',
+    async () => {
+      const before = await countViewers();
+      await pause(3_000);
+      return (await countViewers()).every((count, at) => count === before[at] && count >= MIN_SHARE * users);
+    },
+    MAX_SPREAD_MS,
+  );
 }

@@ -303,7 +303,9 @@ export class NodeRouter {
     const usable = this.#inService(this.#configured).filter(
       (address) => address !== previous && !this.#isSilent(address),
     );
-    const candidates = usable.filter((address) => triesLost || !this.#pool.lastError(address));
+    const candidates = usable.filter(
+      (address) => triesLost || this.#getConnected(address) || !this.#pool.lastError(address),
+    );
     if (this.#configured.length === 1 || candidates.length === 0) return this.toAny(closed);
     const draw = (addresses: readonly string[]) => addresses[Math.floor(random() * addresses.length)];
     const chosen = draw(candidates)!;

@@ -21,6 +21,8 @@ import type { QueryService } from './query-service.js';
 
 /** About the work of a node for a new connection with its first results. */
 const ARRIVAL_MS = 10;
+/** Planned moves leave most of the time of the other nodes to commands. */
+const MOVE_INTERVAL_MS = 4 * ARRIVAL_MS;
 /** The longest time over which viewers leave. It delays a deployment, and the last page after a crash. */
 const MAX_SPREAD_MS = 3_000;
 const STEP_MS = 50;
@@ -126,7 +128,7 @@ export class ViewerBalance implements Duty {
     // A later viewer could have chosen those members. Its client may be unable to reach them, and would move forever.
     const readySinceMs = this.#nowMs - Math.min(...underused.map(({ readyMs }) => readyMs));
     const movable = [...this.#viewers].filter(({ openedMs }) => openedMs < readySinceMs);
-    await this.#move(node, movable.slice(0, Math.min(own - mean, MAX_SPREAD_MS / ARRIVAL_MS)));
+    await this.#move(node, movable.slice(0, Math.min(own - mean, MAX_SPREAD_MS / MOVE_INTERVAL_MS)));
   }
 
   /** Returns the loads of the other members that respond and are ready. */
@@ -151,7 +153,7 @@ export class ViewerBalance implements Duty {
   async #move({ id, members }: RaftNode, viewers: readonly Viewer[]): Promise<void> {
     const message = 'this node is stopping or has more than its share of viewers; continue on another node';
     const error = createRefusal('Unavailable', message, { movesFrom: members.findAddress(id) ?? '' });
-    const intervalMs = Math.min(ARRIVAL_MS, MAX_SPREAD_MS / viewers.length);
+    const intervalMs = Math.min(MOVE_INTERVAL_MS, MAX_SPREAD_MS / viewers.length);
     const startMs = this.#nowMs;
     for (const [at, { end }] of viewers.entries()) {
       const waitMs = startMs + at * intervalMs - this.#nowMs;
