@@ -60,9 +60,8 @@ const { hostname, port } = new URL(`http://${address}`);
 const server = createServer((_, response) => response.end('ready')).listen(Number(port), hostname);
 new WebSocketServer({ server }).on('connection', (socket, { url }) => {
   const [, squad, user] = url.split('/');
-  socket.on('message', async (message) => {
+  socket.on('message', (message) => {
     const { id, input, method } = JSON.parse(message);
-    await methods[method]({ socket, squad, user }, input);
-    socket.send(JSON.stringify({ id }));
+    void methods[method]({ socket, squad, user }, input).then(() => socket.send(JSON.stringify({ id })));
   });
 });

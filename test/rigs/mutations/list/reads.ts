@@ -182,6 +182,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: all pages choose the first address',
+    title: 'spread over',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/client/connection/nodes.ts',
     find: 'draw(candidates)!',
@@ -189,6 +190,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: a page keeps its connection to a load balancer when it should move',
+    title: 'spread over',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'nodes.leave(route, member);',
@@ -196,6 +198,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: a stopping node moves all viewers at once',
+    title: 'spread over',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/host/services/viewer-balance.ts',
     find: 'waitMs >= STEP_MS',
@@ -203,6 +206,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: a restarted node stays without viewers',
+    title: 'spread over',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/host/services/viewer-balance.ts',
     find: 'own <= mean ||',
@@ -210,6 +214,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: viewers that cannot leave their node move forever',
+    title: 'stop moving',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/host/services/viewer-balance.ts',
     find: 'openedMs < readySinceMs',
@@ -217,6 +222,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: all pages return at once after a crash',
+    title: 'return gradually',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'this.#returnDelayMs = returnDelayMs;',
@@ -224,6 +230,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: all pages dial at once after a crash',
+    title: 'return gradually',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'nodes.returnDelayMs = returnDelayMs;',
@@ -231,6 +238,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'crowd: a page stays live although its move does not end',
+    title: 'does not respond',
     test: 'test/host/reads/crowd.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'if (!received) store.markStale();',
