@@ -1,28 +1,54 @@
 import { Locks, Value } from '@decoraft/collections';
-import type { ConnectOptions } from 'decoraft/client';
+import type { ConnectOptions, Dialer } from 'decoraft/client';
 import type { HostSettings } from 'decoraft/internal/server';
 import { onTestFinished } from 'vitest';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 
+interface RigOptions extends VirtualOptions {
+  /** Whether clients need a token. It consists of an ID and roles, separated by spaces. */
+  readonly hasTokens?: boolean;
+}
+
+const TOKENS = {
+  auth: ({ token = '' }: { readonly token: string | undefined }) => ({
+    id: token.split(' ')[0]!,
+    roles: token.split(' ').slice(1),
+  }),
+  roles: { 'counter.add': ['*'], 'counter.current': ['*'], 'counter.onChanged': ['*'], locks: ['*'] },
+};
+
+/** Stands for mutual TLS. */
+function addCertificate(network: Dialer, node: string): Dialer {
+  return {
+    async dial(address, events, options) {
+      const connection = await network.dial(address, events, options);
+      const certificate = { commonName: node, uris: [`decoraft://cluster/${node}`] };
+      Object.assign(Reflect.get(connection, 'peer') as object, { certificate });
+      return connection;
+    },
+  };
+}
+
 /** Starts the nodes a, b and c, of which a leads. Each node and each client has its own links. */
-export async function startRig(settings?: Partial<HostSettings>, overrides?: VirtualOptions) {
+export async function startRig(settings?: Partial<HostSettings>, overrides?: RigOptions) {
   const byNode = new Map<string, FaultyLinks>();
   const all: FaultyLinks[] = [];
-  const createLinks = (): FaultyLinks => {
-    all.push(new FaultyLinks(cluster.network, cluster.clock));
+  const createLinks = (network: Dialer = cluster.network): FaultyLinks => {
+    all.push(new FaultyLinks(network, cluster.clock));
     return all.at(-1)!;
   };
   const cluster: VirtualCluster = new VirtualCluster(settings, {
     machines: () => ({ locks: new Locks(), value: new Value() }),
     ...overrides,
-    dialer: (id) => byNode.set(id, createLinks()).get(id)!,
+    dialer: (id, network) =>
+      byNode.set(id, createLinks(overrides?.hasTokens ? addCertificate(network, id) : network)).get(id)!,
   });
   onTestFinished(() => {
     for (const links of all) links.heal();
     return cluster.close();
   });
-  for (const id of 'abc') await cluster.startNode(id);
+  for (const id of 'abc') await cluster.startNode(id, overrides?.hasTokens ? TOKENS : {});
   await cluster.leadBy('a', ['main']);
   await cluster.pass(1_000);
   const [a, b, c] = [cluster.address('a'), cluster.address('b'), cluster.address('c')];

@@ -240,17 +240,17 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       ports,
       contracts,
       onExpired: (event) => emitSafely(() => this.emit('sessionExpired', event)),
+      isWaiting: () => this.waiting.length > 0,
       onNewCluster: (cluster) => this.#switchCluster(cluster),
     };
     this.#epoch = new Epoch({ ...this.#epochOptions, seen: new LastSeenIndex(service, readToken) });
     this.#users = new UserEpochs(clock, (user) => this.#createUserEpoch(user));
     this.#login = parts.login;
     if (parts.login) this.#followLogin(parts.login);
-    const refresh = async (): Promise<void> => {
-      if (this.#nodes.isConnected) await this.#info(undefined, {});
-    };
-    this.#memberRefresher = new MemberRefresher({ clock, random, refresh });
+    const refresh = () => this.#info(undefined, {});
+    this.#memberRefresher = new MemberRefresher({ clock, random, nodes: this.#nodes, refresh });
     this.#memberRefresher.start();
+    this.#followPool(pool);
     this.#monitor = new ConnectionMonitor({
       clock,
       pool,
@@ -560,6 +560,20 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     await Promise.all([...ended, this.#groups.close()]);
     this.#closePool();
     this.#monitor.become('closed');
+  }
+
+  #followPool(pool: ChannelPool): void {
+    const handlePulse = (haveMembersChanged: boolean): void => {
+      if (haveMembersChanged) this.#memberRefresher.invalidate();
+      for (const { events } of this.root.all) events.handlePulse();
+    };
+    const handleChange = (lost: DecoraftError | undefined): void => {
+      // The pulse that reports a change may have been lost with the connection.
+      if (lost) this.#memberRefresher.invalidate();
+    };
+    // The pool outlives the connections to further groups.
+    onAbort(this.#closing.signal, pool.onPulse(handlePulse));
+    onAbort(this.#closing.signal, pool.onChange(handleChange));
   }
 
   #handleStatusChange(change: StatusChange): void {

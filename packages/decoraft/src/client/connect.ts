@@ -47,8 +47,8 @@ export interface ConnectOptions extends ClientCredentials {
    */
   readonly sessionTimeoutMs?: number;
   /**
-   * Behaviour after the cluster has expired this client's session because the client was disconnected for
-   * longer than `sessionTimeoutMs`. In both cases subscriptions end and pending commands reject with
+   * Behaviour after the cluster has expired this client's session because no heartbeat has arrived
+   * for `sessionTimeoutMs`. In both cases subscriptions end and pending commands reject with
    * `SessionExpired`; `error.mayHaveHappened` is false if the command was certainly not applied.
    *
    * - `fail` (default): new commands and subscriptions also reject, until `cluster.renewSession()` is called.

@@ -38,6 +38,8 @@ const CHILDREN = methodId(GROUP_METHOD.children);
 
 export interface GroupClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
   readonly logger: Logger;
+  /** See `EventDispatcherOptions`. */
+  readonly isWaiting: () => boolean;
 }
 
 /**

@@ -23,7 +23,7 @@ const DEFAULT_BACKOFF: BackoffOptions = { baseMs: 50, maxMs: 5_000 };
 const MIN_PROBE_MS = 150;
 const MAX_PROBE_MS = 300;
 
-export interface ChannelPoolOptions extends Omit<ChannelOptions, 'onSilenceReport' | 'signal'> {
+export interface ChannelPoolOptions extends Omit<ChannelOptions, 'onPulse' | 'onSilenceReport' | 'signal'> {
   /** Called when a probe has made a channel silent, with the addresses of the channels that are not. */
   readonly onSilent?: ((address: string, responsive: readonly string[]) => void) | undefined;
   /** Delays between connection attempts. Default: 50 to 5,000 ms. */
@@ -66,7 +66,10 @@ export class ChannelPool {
   readonly #backoff: BackoffOptions;
   readonly #entries = new Map<string, PoolEntry>();
   readonly #closing = new AbortController();
-  readonly #events = new EventEmitter<{ changed: (lost: DecoraftError | undefined) => void }>();
+  readonly #events = new EventEmitter<{
+    changed: (lost: DecoraftError | undefined) => void;
+    pulse: (haveMembersChanged: boolean) => void;
+  }>();
 
   constructor(options: ChannelPoolOptions = {}) {
     this.#options = options;
@@ -141,6 +144,16 @@ export class ChannelPool {
     return () => void this.#events.off('changed', listener);
   }
 
+  /**
+   * Calls the listener for each pulse of any server.
+   *
+   * @internal
+   */
+  onPulse(listener: (haveMembersChanged: boolean) => void): StopListening {
+    this.#events.on('pulse', listener);
+    return () => void this.#events.off('pulse', listener);
+  }
+
   /** Closes all channels and cancels all attempts. Later calls fail with `Unavailable`. */
   close(): void {
     this.#closing.abort(new DecoraftError('Unavailable', 'the pool is closed'));
@@ -193,8 +206,9 @@ export class ChannelPool {
     try {
       const startedMs = this.#clock.monotonicMs();
       const onSilenceReport = (responsive: readonly string[]) => this.#verifyReport(address, responsive);
+      const onPulse = (haveMembersChanged: boolean) => void this.#events.emit('pulse', haveMembersChanged);
       const { opener = { open: openChannel } } = this.#options;
-      const channel = await opener.open(address, { ...this.#options, onSilenceReport, signal });
+      const channel = await opener.open(address, { ...this.#options, onPulse, onSilenceReport, signal });
       const openedMs = this.#clock.monotonicMs();
       entry.channel = channel;
       entry.openingMs = openedMs - startedMs;

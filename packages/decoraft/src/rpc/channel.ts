@@ -159,9 +159,15 @@ export interface Channel {
   renewToken(token: string): Promise<void>;
   /**
    * Whether a call with `maxTimeoutMs` has timed out after a second or more without any message from the
-   * server, or a probe has had no response, and no message has arrived since.
+   * server, or a probe has had no response, or a pulse is missing, and no message has arrived since.
    */
   readonly isSilent: boolean;
+  /**
+   * Whether the server sends pulses, because this client is a user: see `pulses.ts`.
+   *
+   * @internal
+   */
+  readonly hasPulses?: boolean;
   /** Sends a ping. */
   probe(): Probe;
   /** Resolves with the reason when the connection has ended. Never rejects. */
@@ -193,6 +199,12 @@ export interface ChannelOptions extends ClientCredentials {
   readonly metadata?: Metadata | (() => Metadata) | undefined;
   /** Called when a peer of the server has gone silent, with the addresses of its other peers. */
   readonly onSilenceReport?: ((responsive: readonly string[]) => void) | undefined;
+  /**
+   * Called for each pulse of the server.
+   *
+   * @internal
+   */
+  readonly onPulse?: ((haveMembersChanged: boolean) => void) | undefined;
   readonly clock?: Clock | undefined;
   /** Aborting cancels the connection attempt with `Cancelled`. Ignored once the channel is open. */
   readonly signal?: AbortSignal | undefined;

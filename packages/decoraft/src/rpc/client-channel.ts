@@ -44,6 +44,7 @@ import {
 } from './frames.js';
 import type { RpcLimits } from './limits.js';
 import { isPart, PartJoiner } from './parts.js';
+import { PulseWatch } from './pulses.js';
 import { decodeValue } from './values.js';
 
 const MIN_RENEWAL_DELAY_MS = 250;
@@ -74,6 +75,7 @@ interface ClientChannelOptions {
   readonly token?: ChannelOptions['token'];
   readonly getNextToken?: ChannelOptions['getNextToken'];
   readonly onSilenceReport?: ChannelOptions['onSilenceReport'];
+  readonly onPulse?: ((haveMembersChanged: boolean) => void) | undefined;
 }
 
 /**
@@ -91,6 +93,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #received: FrameCounter = { count: 0 };
   readonly #deadlines: DeadlineTimer;
   readonly #keepAlive: KeepAlive;
+  readonly #pulses: PulseWatch | undefined;
   readonly #requests = new PendingRequests();
   readonly #closed = createDeferred<DecoraftError>();
   readonly #parts = new PartJoiner();
@@ -133,6 +136,10 @@ export class ClientChannel implements Channel, ChannelLoad {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
     });
+    if (hello.hasPulses) {
+      const onMissed = (): void => this.#handleMissedPulse();
+      this.#pulses = new PulseWatch({ clock, getReceivedMs: () => this.#receivedMs, onMissed });
+    }
     this.#scheduleRenewal(hello.expiresInMs);
   }
 
@@ -155,6 +162,10 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   get isSilent(): boolean {
     return this.#isSilent;
+  }
+
+  get hasPulses(): boolean {
+    return this.#pulses !== undefined;
   }
 
   get closed(): Promise<DecoraftError> {
@@ -256,10 +267,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     return {
       conclude: () => {
         if (this.#end || this.#messageCount !== messageCount) return;
-        this.#isSilent = true;
-        const options = { data: { isSilent: true }, mayHaveHappened: true };
-        const error = new DecoraftError('Unavailable', 'a node has stopped responding; retry', options);
-        for (const requestId of this.#requests.listRepeatable()) this.#abandon(requestId, error);
+        this.#failAsSilent(this.#requests.listRepeatable());
       },
     };
   }
@@ -418,6 +426,8 @@ export class ClientChannel implements Channel, ChannelLoad {
         return writeBare(this.#batcher, 'pong');
       case 'pong':
         return;
+      case 'pulse':
+        return this.#options.onPulse?.(frame.requestId !== 0);
       case 'silence':
         return this.#options.onSilenceReport?.(decodeValue(frame.payload) as string[]);
       case 'goodbye':
@@ -509,6 +519,18 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#isSilent = true;
   }
 
+  /** A call keeps its own time limit: it may have started a moment ago, and be the reason why the node is busy. */
+  #handleMissedPulse(): void {
+    this.#failAsSilent(this.#requests.listRepeatable().filter((id) => this.#requests.get(id)!.isStream));
+  }
+
+  #failAsSilent(requestIds: readonly number[]): void {
+    this.#isSilent = true;
+    const options = { data: { isSilent: true }, mayHaveHappened: true };
+    const error = new DecoraftError('Unavailable', 'a node has stopped responding; retry', options);
+    for (const requestId of requestIds) this.#abandon(requestId, error);
+  }
+
   /** Fails a request and sends `cancel`, so that the server can stop working on it. */
   #abandon(requestId: number, error: DecoraftError): void {
     const request = this.#take(requestId);
@@ -530,6 +552,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#batcher.close();
     this.#deadlines.stop();
     this.#keepAlive.stop();
+    this.#pulses?.stop();
     this.#renewal?.cancel();
     this.#endOffer();
     for (const request of this.#requests.takeAll()) {

@@ -314,12 +314,17 @@ export class WriteBackpressure {
   }
 }
 
+/** The moments in an interval at which pulses are sent. With fewer, each would block a full node for too long. */
+const PULSE_SLOTS = 16;
+
 export interface KeepAliveOptions {
   readonly clock: Clock;
   readonly intervalMs: number;
   readonly timeoutMs: number;
   /** Requests a sign of life from the other side. */
   readonly ping: () => void;
+  /** Called once in every interval, at the same moment as for many other connections: see `pulses.ts`. */
+  readonly pulse?: (() => void) | undefined;
   /** Called once after `silentMs` without messages. No callback follows. */
   readonly onDead: (silentMs: number) => void;
 }
@@ -332,11 +337,14 @@ export class KeepAlive {
   readonly #options: KeepAliveOptions;
   #isActive = true;
   #lastActivityMs: number;
+  /** The monotonic time of the latest pulse that has been scheduled. */
+  #pulseMs: number;
   #timer: Timer;
 
   constructor(options: KeepAliveOptions) {
     this.#options = options;
     this.#lastActivityMs = options.clock.monotonicMs();
+    this.#pulseMs = this.#lastActivityMs - (this.#lastActivityMs % (options.intervalMs / PULSE_SLOTS));
     this.#timer = this.#next();
   }
 
@@ -350,7 +358,12 @@ export class KeepAlive {
   }
 
   #next(): Timer {
-    return this.#options.clock.after(this.#options.intervalMs, () => this.#check());
+    const { clock, intervalMs, pulse } = this.#options;
+    if (!pulse) return clock.after(intervalMs, () => this.#check());
+    // A late pulse keeps its slot. Otherwise one pause of the process would gather all connections in one slot.
+    const nowMs = clock.monotonicMs();
+    this.#pulseMs += intervalMs * Math.max(1, Math.ceil((nowMs - this.#pulseMs) / intervalMs));
+    return clock.after(this.#pulseMs - nowMs, () => this.#check());
   }
 
   #check(): void {
@@ -359,6 +372,7 @@ export class KeepAlive {
     const silentMs = nowMs - this.#lastActivityMs;
     if (silentMs >= this.#options.timeoutMs) return this.#options.onDead(silentMs);
     if (!this.#isActive) this.#options.ping();
+    this.#options.pulse?.();
     this.#isActive = false;
     this.#timer = this.#next();
   }

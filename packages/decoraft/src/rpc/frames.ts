@@ -23,9 +23,10 @@ import { decodeValue, encodeValue } from './values.js';
  *     credit   bytes u32
  *     end, cancel, ping, pong, goodbye
  *              empty
+ *     pulse    empty; the field of the request ID is 1 if members have changed: see `pulses.ts`
  *     part     offset u32 · bytes; the field of the request ID holds the total size: see `parts.ts`
  *
- * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse` and `goodbye`. Both send
+ * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse`, `pulse` and `goodbye`. Both send
  * `hello`, `item`, `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request
  * ID; the field contains feature bits instead. A server that does not accept the client responds to its hello
  * with `refuse`.
@@ -91,7 +92,7 @@ interface CreditFrame {
 
 /** `goodbye`: the server accepts no new requests on this connection. */
 export interface BareFrame {
-  readonly kind: 'end' | 'cancel' | 'ping' | 'pong' | 'goodbye';
+  readonly kind: 'end' | 'cancel' | 'ping' | 'pong' | 'goodbye' | 'pulse';
   readonly requestId: number;
 }
 
@@ -115,6 +116,7 @@ const KINDS = [
   'converse',
   'part',
   'silence',
+  'pulse',
 ] as const satisfies readonly Frame['kind'][];
 
 export const PART_KIND = KINDS.indexOf('part') + 1;
@@ -288,6 +290,7 @@ export function readFrame(reader: ByteReader, received?: FrameCounter): Frame {
     case 'ping':
     case 'pong':
     case 'goodbye':
+    case 'pulse':
       readEnd(reader, end);
       return { kind, requestId };
     case 'hello':
@@ -342,6 +345,7 @@ const HAS_TOKEN = 1;
 const HAS_EXPIRY = 2;
 const HAS_TIME = 4;
 const HAS_PRINCIPAL = 8;
+const HAS_PULSES = 16;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -353,6 +357,8 @@ interface HelloAuthentication {
   readonly timeMs?: number | undefined;
   /** Sent by servers: the ID that the credentials of the client have proved. */
   readonly principalId?: string | undefined;
+  /** Sent by servers: true if the client is a user, and so receives pulses. */
+  readonly hasPulses?: boolean | undefined;
 }
 
 /** Limits that each side announces in its first message. */
@@ -365,7 +371,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, principalId, timeMs, token }: HelloAuthentication = {},
+  { expiresInMs, hasPulses, principalId, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -381,7 +387,8 @@ export function writeHello(
     (token ? HAS_TOKEN : 0) |
     (expiresInMs ? HAS_EXPIRY : 0) |
     (timeMs ? HAS_TIME : 0) |
-    (principalId ? HAS_PRINCIPAL : 0);
+    (principalId ? HAS_PRINCIPAL : 0) |
+    (hasPulses ? HAS_PULSES : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -412,6 +419,7 @@ export function decodeHello(frame: HelloFrame): Hello {
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
     ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
     ...(frame.features & HAS_PRINCIPAL ? { principalId: reader.text() } : {}),
+    ...(frame.features & HAS_PULSES ? { hasPulses: true } : {}),
   };
   reader.end();
   return hello;

@@ -9,6 +9,7 @@ import {
   serviceId,
 } from '../../src/rpc/index.js';
 import { KeepAlive } from '../../src/rpc/connection.js';
+import { PulseWatch } from '../../src/rpc/pulses.js';
 import { RpcServer } from '../../src/rpc/server/index.js';
 import { bytes, rejection, turn, unary } from './support/rig.js';
 
@@ -46,6 +47,36 @@ describe('a keep-alive', () => {
     keepAlive.stop();
     clock.advance(1_000);
     expect(notifications).toEqual([]);
+  });
+});
+
+describe('pulses', () => {
+  test('of many connections leave together', () => {
+    const clock = new VirtualClock();
+    const timesMs = new Set<number>();
+    const options = { clock, intervalMs: 4_000, timeoutMs: 15_000, ping() {}, onDead() {} };
+    for (let count = 0; count < 50; count++) {
+      void new KeepAlive({ ...options, pulse: () => timesMs.add(clock.now()) });
+      clock.advance(10);
+    }
+    clock.advance(8_000);
+    expect([...timesMs]).toEqual([4_000, 4_250, 8_000, 8_250]);
+  });
+
+  test('are not missed if they have arrived during a pause of the client', () => {
+    const clock = new VirtualClock();
+    const missedMs: number[] = [];
+    let receivedMs = 0;
+    void new PulseWatch({
+      clock,
+      getReceivedMs: () => receivedMs,
+      onMissed: () => missedMs.push(clock.now()),
+    });
+    // The first timer runs before the client handles the message.
+    clock.advance(4_500);
+    receivedMs = clock.monotonicMs();
+    clock.advance(10_000);
+    expect(missedMs).toEqual([9_500, 14_500]);
   });
 });
 

@@ -38,7 +38,7 @@ const frame: fc.Arbitrary<Frame> = fc.oneof(
     payload,
   }),
   fc.record({ kind: fc.constantFrom('reply', 'item', 'fail', 'refuse', 'silence'), requestId: id, payload }),
-  fc.record({ kind: fc.constantFrom('end', 'cancel', 'ping', 'pong', 'goodbye'), requestId: id }),
+  fc.record({ kind: fc.constantFrom('end', 'cancel', 'ping', 'pong', 'goodbye', 'pulse'), requestId: id }),
   fc.record({ kind: fc.constant('credit'), requestId: id, bytes: id }),
 );
 

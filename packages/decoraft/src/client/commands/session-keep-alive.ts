@@ -19,6 +19,10 @@ const RELAY_KEEP_ALIVE = methodId(GROUP_METHOD.relayKeepAlive);
 const CONFIRM = { [CONFIRM_SESSION]: '1' };
 /** Interval of heartbeats, which also acknowledge consumed events. */
 const HEARTBEAT_INTERVAL_MS = 1_000;
+/** An idle page sends a heartbeat at the first pulse after this time, which is every second pulse. */
+const IDLE_INTERVAL_MS = 7_000;
+/** How much longer, as a factor, an idle page waits for that pulse before its own timer sends the heartbeat. */
+const PULSE_WAIT_FACTOR = 4 / 3;
 const HEARTBEAT_TIMEOUT_MS = 3_000;
 /** Neither the interval nor the wait before a detour takes more than this share of the session's timeout. */
 const MAX_TIMEOUT_SHARE = 0.25;
@@ -35,6 +39,8 @@ export interface SessionKeepAliveOptions extends GroupCallContext {
   readonly session: () => SessionId | undefined;
   /** Positions of consumed events: those changed since the last call, or all. */
   readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
+  /** Whether no call is pending, no consumed event awaits its acknowledgement, and all subscriptions are live. */
+  readonly isIdle: () => boolean;
   /** The node at `address` responded as the leader. */
   readonly onLeader: (address: string) => void;
   /** Called with a follower that has forwarded a heartbeat to the leader. */
@@ -49,6 +55,8 @@ export interface SessionKeepAliveOptions extends GroupCallContext {
  * Sends a client's heartbeats to the leader: every second, and at once after many events were consumed. They
  * also acknowledge consumed events, so the cluster's backlog measures how slow the consumer is, not how
  * rarely it reports. Heartbeats are not logged.
+ *
+ * The idle client of a user, usually a page, only sends enough of them to keep its session: see `rpc/pulses.ts`.
  */
 export class SessionKeepAlive {
   readonly #options: SessionKeepAliveOptions;
@@ -58,8 +66,10 @@ export class SessionKeepAlive {
   /** Another heartbeat must follow the one in flight. */
   #isPending = false;
   #count = 0;
-  /** The leader that received the last heartbeat; `undefined` if it failed. */
-  #lastReceiver: string | undefined;
+  /** The node that received the last heartbeat of this session; `undefined` if that heartbeat failed. */
+  #lastReceiver: Route | undefined;
+  /** The monotonic time at which the last heartbeat was sent. */
+  #sentMs = -Infinity;
   /** The session's timeout, as last reported by a leader. */
   #timeoutMs: number;
   /** Only set on demand: a confirmation costs a round of Raft heartbeats, and ends quiescence. */
@@ -76,10 +86,18 @@ export class SessionKeepAlive {
     if (this.#isClosed) return;
     this.#timer = this.#options.ports.clock.after(this.#limit(HEARTBEAT_INTERVAL_MS), () => {
       this.#timer = undefined;
+      if (this.#isIdlePage && this.#elapsedMs < PULSE_WAIT_FACTOR * this.#limit(IDLE_INTERVAL_MS))
+        return this.start();
       this.send()
         .catch(() => undefined)
         .finally(() => this.start());
     });
+  }
+
+  /** Sends a heartbeat if one is due. In a background tab, the timer may be a minute late. */
+  handlePulse(): void {
+    const intervalMs = this.#isIdlePage ? IDLE_INTERVAL_MS : HEARTBEAT_INTERVAL_MS;
+    if (!this.#sending && this.#elapsedMs >= this.#limit(intervalMs)) this.send().catch(() => undefined);
   }
 
   close(): void {
@@ -91,6 +109,7 @@ export class SessionKeepAlive {
   sessionEnded(reason: DecoraftError): void {
     const doubt = this.#doubt;
     this.#doubt = undefined;
+    this.#lastReceiver = undefined;
     doubt?.end(reason);
   }
 
@@ -120,6 +139,17 @@ export class SessionKeepAlive {
     await this.#sending;
   }
 
+  get #elapsedMs(): number {
+    return this.#options.ports.clock.monotonicMs() - this.#sentMs;
+  }
+
+  /** Whether pulses watch the path of the heartbeats, and neither a call nor a lock depends on that path. */
+  get #isIdlePage(): boolean {
+    const channel = this.#lastReceiver?.channel;
+    if (!channel?.hasPulses || !channel.isOpen || channel.isSilent) return false;
+    return !this.#doubt && this.#options.isIdle();
+  }
+
   async #sendAll(): Promise<void> {
     try {
       while (this.#isPending && !this.#isClosed) {
@@ -142,9 +172,13 @@ export class SessionKeepAlive {
     if (session === undefined) return false;
     const route = await nodes.toLeader().catch(() => undefined);
     if (!route) return false;
-    const isFull = this.#lastReceiver !== route.address || this.#count++ % FULL_HEARTBEAT_INTERVAL === 0;
+    const isFull =
+      this.#lastReceiver?.address !== route.address ||
+      this.#elapsedMs >= IDLE_INTERVAL_MS ||
+      this.#count++ % FULL_HEARTBEAT_INTERVAL === 0;
     const request = encodeSessionPositions({ session, positions: positions(isFull ? 'all' : 'changed') });
     this.#lastReceiver = undefined;
+    this.#sentMs = ports.clock.monotonicMs();
     const direct = this.#call(route, session, request);
     try {
       return await withTimeout(
@@ -181,7 +215,7 @@ export class SessionKeepAlive {
     try {
       this.#setTimeout(decodeSessionTimeout(await channel.call(service, method, request, options)));
       if (doubt === this.#doubt) doubt?.confirm(sentMs, this.#timeoutMs);
-      this.#lastReceiver = address;
+      this.#lastReceiver = { address, channel };
       if (insteadOf === undefined) onLeader(address);
       else onRelayed(address);
       return false;

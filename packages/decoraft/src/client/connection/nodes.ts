@@ -130,6 +130,10 @@ export class NodeRouter {
   connectStandbys(members: readonly string[]): void {
     if (this.#isBehindProxy) return;
     this.#standbys = members.some((address) => this.#getConnected(address)) ? members : [];
+    this.reconnectStandbys();
+  }
+
+  reconnectStandbys(): void {
     for (const address of this.#standbys) this.#connectInBackground(address);
   }
 
@@ -183,6 +187,11 @@ export class NodeRouter {
   /** Whether any usable node is connected. */
   get isConnected(): boolean {
     return this.#inService(this.#known).some((address) => this.#getConnected(address));
+  }
+
+  /** Whether a usable node sends pulses to this client. */
+  get hasPulses(): boolean {
+    return this.#inService(this.#known).some((address) => this.#pool.peek(address)?.hasPulses);
   }
 
   get connectedAddresses(): readonly string[] {
@@ -463,12 +472,15 @@ export function selectError(reason: unknown): unknown {
  * is still there.
  */
 const REFRESH_MS = 5_000;
+/** Pulses only report the changes in groups that a connected node hosts, so their receivers also poll, but rarely. */
+const REFRESH_WITH_PULSES_MS = 300_000;
 
 export interface MemberRefresherOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Fetches the members from a connected node; does nothing if there is none. */
-  readonly refresh: () => Promise<void>;
+  readonly nodes: NodeRouter;
+  /** Fetches the members from a connected node. */
+  readonly refresh: () => Promise<unknown>;
 }
 
 /**
@@ -479,6 +491,8 @@ export class MemberRefresher {
   readonly #options: MemberRefresherOptions;
   #timer: Timer | undefined;
   #isStopped = false;
+  /** The monotonic time of the last refresh, unless the members may have changed since. */
+  #refreshedMs = -Infinity;
 
   constructor(options: MemberRefresherOptions) {
     this.#options = options;
@@ -486,11 +500,11 @@ export class MemberRefresher {
 
   start(): void {
     if (this.#isStopped) return;
-    const { refresh, clock, random } = this.#options;
+    const { clock, random } = this.#options;
     // Random, so that clients that started together spread their requests.
     this.#timer = clock.after(REFRESH_MS * (0.5 + random()), () => {
-      refresh()
-        .catch(() => undefined)
+      this.#maybeRefresh()
+        .catch(() => this.invalidate())
         .finally(() => this.start());
     });
   }
@@ -498,5 +512,20 @@ export class MemberRefresher {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+  }
+
+  /** Must be called when the members may have changed. */
+  invalidate(): void {
+    this.#refreshedMs = -Infinity;
+  }
+
+  async #maybeRefresh(): Promise<void> {
+    const { clock, nodes, refresh } = this.#options;
+    if (!nodes.isConnected) return;
+    const nowMs = clock.monotonicMs();
+    if (nodes.hasPulses && nowMs - this.#refreshedMs < REFRESH_WITH_PULSES_MS)
+      return nodes.reconnectStandbys();
+    this.#refreshedMs = nowMs;
+    await refresh();
   }
 }

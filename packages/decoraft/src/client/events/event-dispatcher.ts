@@ -203,6 +203,8 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly router: KeyRouter<EventDispatcher>;
   /** Whether the heartbeats of this group keep the session alive. Otherwise they only acknowledge events. */
   readonly isRoot: boolean;
+  /** Whether the application waits for a call, or for something like a lock. */
+  readonly isWaiting: () => boolean;
   /** Resolves when the router finds these entities in the children that the group had at the call. */
   readonly findChildren: (targets: readonly CallTarget[], options: CallOptions) => Promise<unknown>;
 }
@@ -245,6 +247,7 @@ export class EventDispatcher implements SubscriptionFeed {
       ...options,
       session: () => (options.isRoot || this.#subscriptions.size > 0 ? commands.session : undefined),
       positions: (which) => this.#getConsumedPositions(which),
+      isIdle: () => !options.isWaiting() && this.#consumers.size === 0 && this.waits().length === 0,
       onLeader: (address) => this.#reader.follow(address),
       onRelayed: (address) => {
         // Any follower may serve the stream, but a node that has not responded yet may be dead.
@@ -305,6 +308,11 @@ export class EventDispatcher implements SubscriptionFeed {
   /** Acknowledges all consumed events now. */
   acknowledge(): Promise<void> {
     return this.#heartbeats.send();
+  }
+
+  /** Must be called for each pulse of a node. */
+  handlePulse(): void {
+    this.#heartbeats.handlePulse();
   }
 
   /** See `Cluster.confirmSession`. */

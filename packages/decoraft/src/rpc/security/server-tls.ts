@@ -102,7 +102,9 @@ export class ServerTls {
     for (const [position, authority] of this.#authorities.entries()) {
       const name = authority.pin + INTERNAL_DOMAIN;
       this.#issued = await authority.issue({ hosts: [name, host.replace(/%.*/, '')], nowMs: clock.now() });
-      const context = { ca: authority.ca, cert: this.#issued.cert, key: this.#issued.key };
+      // Without the whole chain, OpenSSL builds and verifies it for each handshake.
+      const chain = `${this.#issued.cert}\n${authority.ca}`;
+      const context = { ca: authority.ca, cert: chain, key: this.#issued.key };
       this.#install(name, context);
       if (position === 0 && !files) this.#install(PUBLIC, context);
     }

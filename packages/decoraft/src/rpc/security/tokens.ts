@@ -1,4 +1,5 @@
 import { createRolesReader, type RoleClaimOptions } from './role-claims.js';
+import { webcrypto } from 'node:crypto';
 import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { type Clock, DecoraftError, toPrincipal } from '../../base/index.js';
@@ -79,13 +80,24 @@ export interface Claims {
   readonly isLookedUp?: boolean;
 }
 
+const importedKeys = new WeakMap<Uint8Array, Promise<webcrypto.CryptoKey>>();
+
+/** Imports each key once. Given the bytes, `jose` would import them for every token. */
+function importTokenKey(bytes: Uint8Array): Promise<webcrypto.CryptoKey> {
+  const algorithm = { name: 'HMAC', hash: 'SHA-256' };
+  const key =
+    importedKeys.get(bytes) ?? webcrypto.subtle.importKey('raw', bytes, algorithm, false, ['verify']);
+  importedKeys.set(bytes, key);
+  return key;
+}
+
 /** @throws DecoraftError `Unauthenticated` */
 export async function verifyOwnToken(
   token: string,
   { tokenKey }: ClusterKeys,
   nowMs: number,
 ): Promise<Claims> {
-  const payload = await verify(token, () => tokenKey, { algorithms: ['HS256'] }, nowMs);
+  const payload = await verify(token, () => importTokenKey(tokenKey), { algorithms: ['HS256'] }, nowMs);
   return toClaims(payload, payload['roles'] ?? []);
 }
 

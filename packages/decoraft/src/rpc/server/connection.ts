@@ -28,6 +28,7 @@ import {
   writePayload,
 } from '../frames.js';
 import { isPart, PartJoiner } from '../parts.js';
+import { PULSE_INTERVAL_MS } from '../pulses.js';
 import { Visitor } from '../security/gate.js';
 import type { Account } from '../security/quotas.js';
 import type { Seat } from '../security/seats.js';
@@ -174,12 +175,15 @@ export class ServerConnection implements ConnectionEvents {
   #isWaiting = false;
   /** Unsent bytes as last reported to the server. */
   #bufferedBytes = 0;
+  /** The server's count of changes of members, as of the last pulse. */
+  #memberChanges: number;
 
   constructor(scope: ServerScope, connection: AcceptedConnection, id: number, onClosed: () => void) {
     this.#scope = scope;
     this.#connection = connection;
     this.#info = { id, remoteAddress: connection.remoteAddress };
     this.#onClosed = onClosed;
+    this.#memberChanges = scope.memberChanges;
     this.#batcher = new FrameBatcher(connection, () => this.#checkCongestion());
     const { helloTimeoutMs, maxConnections } = scope.limits;
     this.#helloTimer = scope.clock.after(helloTimeoutMs, () =>
@@ -378,9 +382,20 @@ export class ServerConnection implements ConnectionEvents {
     writeHello(
       this.#batcher,
       { ...limits, maxMessageBytes: this.#maxMessageBytes },
-      { expiresInMs, principalId, timeMs: clock.now() },
+      { expiresInMs, hasPulses: this.#hasPulses, principalId, timeMs: clock.now() },
     );
     this.#batcher.flush();
+  }
+
+  /** Users receive pulses, also those without quotas. */
+  get #hasPulses(): boolean {
+    return this.#visitor?.caller?.servesOthers === false;
+  }
+
+  #sendPulse(): void {
+    const { memberChanges } = this.#scope;
+    writeBare(this.#batcher, 'pulse', Number(memberChanges !== this.#memberChanges));
+    this.#memberChanges = memberChanges;
   }
 
   #open({ maxMessageBytes, token }: Hello, visitor: Visitor): void {
@@ -400,9 +415,10 @@ export class ServerConnection implements ConnectionEvents {
     });
     this.#keepAlive = new KeepAlive({
       clock,
-      intervalMs: limits.keepAliveIntervalMs,
+      intervalMs: Math.min(limits.keepAliveIntervalMs, this.#hasPulses ? PULSE_INTERVAL_MS : Infinity),
       timeoutMs: limits.keepAliveTimeoutMs,
       ping: () => writeBare(this.#batcher, 'ping'),
+      pulse: this.#hasPulses ? () => this.#sendPulse() : undefined,
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
     this.#sendHello(visitor, token ? visitor.caller?.principal.id : undefined);
@@ -448,6 +464,7 @@ export class ServerConnection implements ConnectionEvents {
       case 'refuse':
       case 'goodbye':
       case 'silence':
+      case 'pulse':
         throw new MalformedBytes(`a client must not send ${frame.kind} after its hello`);
     }
     return !this.#hasEnded;

@@ -56,6 +56,8 @@ export interface ServerScope {
   readonly scheduler: WorkScheduler;
   /** Whether new requests are refused because the server is closing. */
   readonly isDraining: boolean;
+  /** Counts the calls of `RpcServer.reportMemberChange`. */
+  memberChanges: number;
   /** Called for every handler that may read context variables. */
   readonly handlerWrapper: HandlerWrapper | undefined;
   /** Called when a connection has no pending requests left. */

@@ -194,6 +194,7 @@ export class RpcServer {
       scheduler,
       clock,
       logger,
+      memberChanges: 0,
       get isDraining() {
         return isDraining();
       },
@@ -396,6 +397,15 @@ export class RpcServer {
       count += 1;
       if (count % REPORTS_PER_TURN === 0) await sleep(this.#scope.clock, 1);
     }
+  }
+
+  /**
+   * Makes the clients of users fetch the members of their groups, after their next pulse.
+   *
+   * @internal
+   */
+  reportMemberChange(): void {
+    this.#scope.memberChanges += 1;
   }
 
   /** @internal */

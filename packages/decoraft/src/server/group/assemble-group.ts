@@ -288,7 +288,7 @@ function createState(
 }
 
 /** Passes each change of the node to the duties, and then to the listeners of the application. */
-function createListeners({ events }: GroupOptions, status: GroupStatus, duties: Duties) {
+function createListeners({ events, server }: GroupOptions, status: GroupStatus, duties: Duties) {
   return {
     onState({ leader, role, term }, previous) {
       if (role !== previous.role) {
@@ -304,6 +304,7 @@ function createListeners({ events }: GroupOptions, status: GroupStatus, duties: 
     onApplied: () => duties.applied(),
     onConfiguration() {
       duties.notify('membersChanged', status.node!);
+      server.reportMemberChange();
       emitSafely(() => events.emit('membersChanged', { members: status.members }));
     },
     onVersion: (change) => emitSafely(() => events.emit('versionChanged', change)),
