@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { noopLogger, systemClock, ThrottledLogger } from '../../src/base/index.js';
 import { Accounts } from '../../src/rpc/security/quotas.js';
 import { Seats } from '../../src/rpc/security/seats.js';
+import { WorkScheduler } from '../../src/rpc/work-scheduler.js';
 
 it('a flood from one host displaces only its own connections', () => {
   const seats = new Seats(4);
@@ -27,7 +28,13 @@ it('with few free descriptors, strangers displace each other below the limit', (
 
 it('the last descriptors are refused to users, until more are free', () => {
   const seats = new Seats(1_000);
-  const account = new Accounts(undefined, systemClock, new ThrottledLogger(noopLogger, systemClock)).get({
+  const scheduler = new WorkScheduler(systemClock, setImmediate);
+  const account = new Accounts(
+    undefined,
+    systemClock,
+    new ThrottledLogger(noopLogger, systemClock),
+    scheduler,
+  ).get({
     id: 'ada',
     roles: [],
   });
