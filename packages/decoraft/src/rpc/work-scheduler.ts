@@ -207,7 +207,7 @@ export class WorkScheduler {
     this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
   }
 
-  /** Gives a source no turn of this kind for some time. Its other kinds continue. */
+  /** Postpones this kind of work of one source. Its other kinds continue. */
   pause(kind: Kind, source: unknown, durationMs: number): void {
     const nowMs = this.#clock.monotonicMs();
     this.#getQueue(kind).getLane(source, nowMs).pausedUntilMs = nowMs + durationMs;

@@ -10,7 +10,7 @@ const SUSPECT_BURST_SECONDS = 3;
 const USUAL_COST_MS = 0.5;
 /** A timeout counts for at most this cost. Otherwise one stall of the process would leave a method unprotected. */
 const MAX_COST_MS = 10;
-/** The time per second that the timeouts of all methods may take. Those of suspect calls may take as much again. */
+/** The time per second that the timeouts of all methods may take. Suspect calls have as much again. */
 const COST_MS_PER_SECOND = 50;
 const COST_BURST_SECONDS = 5;
 /** Like {@link MAX_COST_MS}, for that time. */

@@ -50,6 +50,17 @@ describe('the account of a user', () => {
     expect(delaysMs).toEqual([0, 0, 3_100]);
   });
 
+  it('cannot fill a process that hardly gets the processor', () => {
+    const clock = Object.assign(new VirtualClock(), { cpuMs: () => 0 });
+    const account = createAccounts(undefined, clock).get(ADA)!;
+    for (let left = 30; left > 0; left--) {
+      const endWork = account.startWork();
+      clock.advance(100);
+      endWork();
+    }
+    expect(account.getDelayMs()).toBeGreaterThan(1_000);
+  });
+
   it('logs each long wait once', async () => {
     const clock = new VirtualClock();
     const lines: string[] = [];
@@ -117,7 +128,7 @@ async function serve(options: Partial<RpcServerOptions>, maxConcurrentCalls?: nu
     onTestFinished(() => channel.close());
     return (method: string, ...args: unknown[]) => callFunction(channel, 'desk', method, args);
   };
-  return { clock, dial, served };
+  return { clock, dial, served, server };
 }
 
 it('the requests of a user wait for its quota of work on all its connections, while others are served', async () => {
@@ -130,6 +141,13 @@ it('the requests of a user wait for its quota of work on all its connections, wh
   expect(served).toEqual(['mallory', 'ada', 'ada']);
   await expect.poll(() => (clock.advance(100), served.length), { interval: 1 }).toBe(6);
   await Promise.all(calls);
+});
+
+it('refused requests use up the quota of work', async () => {
+  const { dial, server } = await serve({ quotas: { workMs: 1 } });
+  const call = await dial('ada');
+  for (let left = 100; left > 0; left--) call('unknown').catch(() => undefined);
+  await expect.poll(() => server.getAccount(ADA)!.getDelayMs()).toBeGreaterThan(0);
 });
 
 it.each([

@@ -189,6 +189,20 @@ export const USERS: readonly Mutation[] = [
     replace: 'MAX_SHARED_COST_MS = 0',
   },
   {
+    name: 'shared time: one user fills a starved process',
+    test: 'packages/decoraft/test/rpc/quotas.test.ts',
+    file: 'packages/decoraft/src/rpc/security/quotas.ts',
+    find: 'MIN_ELAPSED_SHARE = 1 / 3',
+    replace: 'MIN_ELAPSED_SHARE = 0',
+  },
+  {
+    name: 'shared time: refusals are free',
+    test: 'packages/decoraft/test/rpc/quotas.test.ts',
+    file: 'packages/decoraft/src/rpc/server/dispatcher.ts',
+    find: 'REFUSAL_WORK_MS = 0.1',
+    replace: 'REFUSAL_WORK_MS = 0',
+  },
+  {
     name: 'slow hosts: a user pays for the elapsed time',
     test: 'test/rpc/limits/ordinary-users.slow.test.ts',
     file: 'packages/decoraft/src/rpc/security/quotas.ts',

@@ -56,7 +56,7 @@ export interface ContainmentOptions extends Omit<InquiriesOptions, 'promises' | 
   readonly fail: (error: unknown) => void;
 }
 
-/** All that a local call depends on. */
+/** The inputs of a local call, and the index of the state that it reads. */
 interface LocalInput {
   readonly user: string;
   readonly index: number;

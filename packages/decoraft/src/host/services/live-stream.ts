@@ -310,6 +310,8 @@ export class LiveStream {
     } catch (thrown) {
       this.#replica.live.unwatch(query.onChange);
       query.isWatched = false;
+      // Otherwise the repeats of results that are never sent could fill all the time of a node.
+      account.spendBytes(bytes);
       return toErrorOutcome(CODEC, thrown);
     }
   }

@@ -60,7 +60,7 @@ export interface Quotas extends StoredQuotas {
   readonly keptBytes: number;
   /**
    * Milliseconds per second, averaged over about five seconds, for the user's commands, timers and messages, and for
-   * its traffic. Of any other call, only the time above 10 ms counts, and only if a lighter caller has waited for it.
+   * its traffic. Any other call only counts with its time above 10 ms, and only if a lighter caller has waited for it.
    */
   readonly workMs: number;
   /** Bytes per hour that the node appends to the log for the user. An idle user may use them all at once. */
@@ -134,6 +134,10 @@ const EXCUSE_MS = 1_000;
 const EXCUSE_PERIOD_MS = 60_000;
 /** Reading the processor time is a system call. So a reading serves for this long, and shorter work needs none. */
 const CPU_RESOLUTION_MS = 5;
+/** Work counts for at least this part of the elapsed time. A tenth of a core may be all that a starved process gets. */
+const MIN_ELAPSED_SHARE = 1 / 3;
+/** An estimate of work that the scheduler does not see: sockets, TLS and garbage. */
+const BYTE_WORK_MS = 10 / (1 << 20);
 /** The kind of work for the scheduler. */
 const REQUESTS = 'requests of users';
 /** A delay of this length is logged. */
@@ -295,6 +299,11 @@ export class Account {
     this.#debt.add(workMs, this.quotas, this.#clock.monotonicMs());
   }
 
+  /** Adds the size of a request or of a result. */
+  spendBytes(bytes: number): void {
+    this.spend(bytes * BYTE_WORK_MS);
+  }
+
   /**
    * Begins work for the log. Returns a function that spends the processor time until its call. On an overloaded host,
    * the process is suspended for most of the elapsed time, and no user has caused that.
@@ -308,7 +317,8 @@ export class Account {
       const elapsedMs = nowMs - startMs;
       const cpuMs = elapsedMs < CPU_RESOLUTION_MS ? elapsedMs : readCpuMs(nowMs) - startCpuMs;
       // The processor time includes other threads.
-      this.#debt.addMeasured(Math.min(elapsedMs, cpuMs), this.quotas, nowMs);
+      const ownMs = Math.min(elapsedMs, cpuMs);
+      this.#debt.addMeasured(Math.max(ownMs, elapsedMs * MIN_ELAPSED_SHARE), this.quotas, nowMs);
     };
   }
 

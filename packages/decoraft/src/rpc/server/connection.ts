@@ -35,9 +35,6 @@ import type { Seat } from '../security/seats.js';
 import type { ConnectionInfo } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
-/** An estimate of work that the scheduler does not see: sockets and TLS. */
-const BYTE_WORK_MS = 10 / (1 << 20);
-
 /** The large results of a backend's users may fill this part of `maxBufferedBytes`. The rest is for small ones. */
 const USERS_BUFFER_SHARE = 0.75;
 const SMALL_RESULT_BYTES = 8_192;
@@ -112,7 +109,7 @@ export class ResponseWriter {
 
   /** Counts a payload towards the quota of the user that has requested it. */
   charge(payload: Uint8Array): void {
-    this.#account?.spend(payload.length * BYTE_WORK_MS);
+    this.#account?.spendBytes(payload.length);
   }
 
   /** Sends a handler's result, or an error if it cannot be sent. */
@@ -307,7 +304,7 @@ export class ServerConnection implements ConnectionEvents {
       );
     this.#inbox.add(new ByteReader(message));
     if (!this.#isWaiting) this.#handleInbox(account);
-    account.spend(message.length * BYTE_WORK_MS);
+    account.spendBytes(message.length);
   }
 
   /** Handles frames as fast as the user's quota and the scheduler allow, and its client reads the responses. */

@@ -40,6 +40,9 @@ const RUNNING_PER_PENDING = 2;
  */
 const MAX_TURN_WAIT_MS = 2_000;
 
+/** A flood of refused requests has no claim to the free time of a node. */
+const REFUSAL_WORK_MS = 0.1;
+
 export const SHUTTING_DOWN = 'the server is shutting down; retry on another one';
 
 /** Shared by all connections of a server. */
@@ -159,6 +162,7 @@ export class Dispatcher {
     } catch (thrown) {
       if (thrown instanceof MalformedBytes) throw thrown;
       if (!(thrown instanceof DecoraftError || thrown instanceof InvalidCall)) throw thrown;
+      this.#visitor.caller?.account?.spend(REFUSAL_WORK_MS);
       if (frame.kind === 'send') return;
       if (thrown instanceof DecoraftError) this.#responses.refuse(frame.requestId, thrown);
       else this.#responses.fail(frame.requestId, thrown.cause, thrown.message);
