@@ -1,5 +1,6 @@
 /** The live joins of the swarm, on a bare replica: after each entry, every live result must equal a plain query. */
 import { type Random, seededRandom } from 'decoraft/internal/base';
+import { machineId, type Proposal } from 'decoraft/internal/protocol';
 import { CacheBudget, planRollback, type Replica } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -19,7 +20,9 @@ const LIMITS = [{ maxDepth: 2 }, { maxDepth: 3 }, { maxRead: 2 }, { maxRead: 3 }
 /** Texts that some result must contain. Otherwise all queries could fail in the same way, and the test would pass. */
 const SITUATIONS = [
   '"audited"',
-  '"next"',
+  '"release 2"',
+  'switched from 2 to 1',
+  '"repaired"',
   '"entity"',
   '"roles"',
   '"PermissionDenied',
@@ -31,7 +34,7 @@ const SITUATIONS = [
 
 it('each live result equals a plain query of its user', () => {
   const missing = new Set(SITUATIONS);
-  for (const seed of seeds(30, SEED)) {
+  for (const seed of seeds(20, SEED)) {
     try {
       for (const result of runSeed(seed)) {
         for (const text of missing) if (result.includes(text)) missing.delete(text);
@@ -50,7 +53,7 @@ function* runSeed(seed: number): Generator<string> {
   const replica = createReplica(createMachines(NextCard), { cache });
   const unwatched = createReplica(createMachines(NextCard));
   const log = new SharedLog([replica, unwatched], undefined, createReplica(createMachines(Card)));
-  if (random() < 0.4) lowerLimits(replica, choose(random, LIMITS));
+  if (random() < 0.5) lowerLimits(replica, choose(random, LIMITS));
   if (random() < 0.3) interruptQueries(replica, random);
   const machines = choose(random, [['cards'], ['cards', 'cards', 'loose', 'board']]);
   const scenario = new Scenario(random, {
@@ -59,17 +62,10 @@ function* runSeed(seed: number): Generator<string> {
     clockShare: choose(random, [0, 0.15]),
   });
   const audience = new Audience(replica, scenario, random, VIEWER_COUNT);
-  const rareSteps = [
-    () => replica.restore(replica.snapshot()),
-    () => switchRelease(log),
-    () => log.append(createErasure('cards', scenario.drawKey())),
-    () =>
-      log.append(planRepair(replica, 'cards', NextCard, scenario.drawRepair()) ?? { kind: 'advance-time' }),
-  ];
+  const rareSteps = createRareSteps(log, scenario);
   for (let step = 0; step < STEPS; step++) {
-    const change = scenario.drawChange();
-    if (random() < 0.08) choose<() => unknown>(random, rareSteps)();
-    else log.call(`${change.machine}.${change.method}`, ...listArguments(change));
+    if (random() < 0.12) yield choose(random, rareSteps)();
+    else runChange(log, scenario);
     if (random() < 0.15) passSecond(replica);
     yield* audience.step().map(describeOutcome);
   }
@@ -79,6 +75,11 @@ function* runSeed(seed: number): Generator<string> {
 
 function createMachines(card: typeof Card) {
   return { cards: entities(card), loose: entities(LooseCard), board: new Board() };
+}
+
+function runChange(log: SharedLog, scenario: Scenario): void {
+  const change = scenario.drawChange();
+  log.call(`${change.machine}.${change.method}`, ...listArguments(change));
 }
 
 function passSecond(replica: Replica): void {
@@ -96,12 +97,33 @@ function interruptQueries({ calls: { supervisor } }: Replica, random: Random): v
   };
 }
 
-/** Activates the release of the cards that is not active. */
-function switchRelease(log: SharedLog): void {
-  for (const to of [1, 'newest'] as const) {
-    const { definitions, step } = planRollback(log.replica, { application: 'cards', to })[0]!;
-    if (step.from === step.to) continue;
-    log.append({ kind: 'agree-machines', onlyFirst: false, machines: definitions, replaces: [step.from] });
-    return;
+/** Returns the ways in which the state or the code changes without a command. Each returns a text of its effect. */
+function createRareSteps(log: SharedLog, scenario: Scenario): readonly (() => string)[] {
+  const { replica } = log;
+  const append = (proposal: Proposal | undefined): string =>
+    proposal ? describeOutcome(log.append(proposal).outcome) : '';
+  const getRelease = (): number => replica.machines.activations.of(machineId('cards'))!.release;
+  function catchUp(): string {
+    const ahead = new SharedLog(log.replicas.slice(1));
+    for (let left = 3; left > 0; left--) runChange(ahead, scenario);
+    replica.restore(ahead.replica.snapshot());
+    return 'restored';
   }
+  function switchRelease(): string {
+    const before = getRelease();
+    const { definitions, step } = planRollback(replica, {
+      application: 'cards',
+      to: before === 1 ? 'newest' : 1,
+    })[0]!;
+    if (step.from === step.to) log.append({ ...replica.upgrades.createFirstProposal(), onlyFirst: false });
+    else
+      log.append({ kind: 'agree-machines', onlyFirst: false, machines: definitions, replaces: [step.from] });
+    return `switched from ${before} to ${getRelease()}`;
+  }
+  return [
+    catchUp,
+    switchRelease,
+    () => log.append(createErasure('cards', scenario.drawKey())).outcome.kind,
+    () => append(planRepair(replica, 'cards', NextCard, scenario.drawRepair())),
+  ];
 }

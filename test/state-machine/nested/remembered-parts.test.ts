@@ -85,6 +85,14 @@ const orCaught =
   };
 
 describe('access', () => {
+  it('is checked at each level of a current result, also after a remembered refusal', () => {
+    const probes = new Probes();
+    probes.guard('a', isAda);
+    probes.view(readThroughB);
+    expect(probes.view(orCaught(readThroughB), 'bob').read()).toBe('caught');
+    expect(probes.view(readThroughB, 'bob').read()).toBe('PermissionDenied');
+  });
+
   it('is checked below an unchanged step of a doubtful result', () => {
     const probes = new Probes();
     const query: Script = () => [at('c', isNegative), at('b', readA)];
@@ -96,15 +104,15 @@ describe('access', () => {
 
   it('is checked although a rule has made the same call without checks', () => {
     const probes = new Probes();
-    const part: Script = (self) => (self.value < 0 ? 0 : orCaught(readA)(self));
+    const part = orCaught(readA);
     const query: Script = () => at('b', part);
     probes.guard('a', isAda);
-    probes.guard('root', (self) => query(self) === 0);
+    probes.guard('root', (self) => query(self) !== 1);
     const viewer = probes.view(query, 'bob');
     expect(viewer.read()).toBe('caught');
-    // Now the part runs again without its rule.
-    probes.set('b', 1);
-    expect(viewer.read()).toBe('caught');
+    // Now the part runs again without its rule, and must still skip the check.
+    probes.set('a', 1);
+    expect(viewer.read()).toBe('PermissionDenied');
   });
 
   it('to one key or method admits to no other', () => {
@@ -137,12 +145,13 @@ describe('a limit', () => {
   });
 
   it('of depth includes the calls of a remembered rule', () => {
-    const probes = new Probes({ maxDepth: 3 });
+    const probes = new Probes({ maxDepth: 5 });
     const readC: Script = () => at('c', readValue);
-    const readThroughD: Script = () => at('d', readC);
-    probes.guard('c', (self) => readThroughB(self) === 0);
+    const descend: Script = (self, levels) =>
+      levels === 0 ? readC(self) : at('d', descend, Number(levels) - 1);
+    probes.guard('c', () => at('e', readThroughB) === 0);
     expect(probes.view(readC).read()).toBe(0);
-    expect(probes.view(() => at('e', readThroughD)).read()).toBe('PermissionDenied');
+    expect(probes.view((self) => descend(self, 3)).read()).toBe('PermissionDenied');
   });
 
   it('makes a result personal, because its checks are not listed', () => {

@@ -10,7 +10,7 @@ const SHARING = 'test/state-machine/nested/shared-work.test.ts';
 export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo serves a caller whom its check has refused',
-    test: RANDOM,
+    test: PARTS,
     file: `${REPLICA}/live/viewpoint.ts`,
     find: ' || admission.value !== undefined',
     replace: '',
@@ -219,6 +219,11 @@ export const MEMOS: readonly Mutation[] = [
     file: `${REPLICA}/calls/nested-calls.ts`,
     find: 'if (run) run.hasReachedLimit = true;',
     replace: '',
+    also: {
+      file: `${REPLICA}/live/live-results.ts`,
+      find: 'footprint.entityCount > maxRead || ',
+      replace: '',
+    },
   },
   {
     name: 'a memo skips the limit of depth',

@@ -160,7 +160,7 @@ export class NextCard extends Card {
     card.admits(id) && !(id === 'bob' && key.endsWith('/1'));
 
   @qry override look(plan: Step[]): unknown[] {
-    return [...super.look(plan), 'next'];
+    return [...super.look(plan), 'release 2'];
   }
 }
 
