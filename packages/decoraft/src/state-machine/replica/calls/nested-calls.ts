@@ -534,7 +534,7 @@ function toPart(
 ): NestedPart {
   // The encoded arguments include the key.
   const address = args === '' ? `=${key}` : `:${args}`;
-  const id = `${kind} ${action} ${isInRule} ${bound.machine.id} ${bound.operation.id}${address}`;
+  const id = `${kind} ${action} ${isInRule} ${bound.where}${address}`;
   return { id, kind, action, bound, key, args, isInRule };
 }
 

@@ -20,9 +20,10 @@ import { getRangeThrough, type GroupRows, type MachineRows } from '../../../rows
 import type { ValueCodec } from '../../api/machine.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { estimateFootprint } from './footprint.js';
 import type { MachineInputs } from './inputs.js';
 import { LiveRun, type PartRunner } from './live-run.js';
-import { type Dependent, Footprint, type Memo, MemoTable, type Part, releaseUnused } from './memos.js';
+import { type Dependent, type Memo, MemoTable, type Part, releaseUnused } from './memos.js';
 import { EXISTENCE, type InstanceObserver } from './reads.js';
 import { type Resolved, Viewpoint } from './viewpoint.js';
 
@@ -176,14 +177,13 @@ export class LiveResults {
     const { replaced, viewer } = this.#update!;
     const { maxDepth, maxRead } = this.#group.semantics.nestedCalls;
     const root = memos[0]!;
-    const footprint = new Footprint();
     let ruleHeight = 0;
     for (const memo of memos) {
       memo.retain(viewer);
-      footprint.add(memo);
       if (memo !== root) ruleHeight = Math.max(ruleHeight, memo.height);
       if (memo.timeMs !== undefined) this.#clockReaders.add(viewer);
     }
+    const footprint = estimateFootprint(memos, maxRead);
     const isNearLimit = footprint.entityCount > maxRead || root.height + ruleHeight >= maxDepth;
     if (isNearLimit && root.steps.length > 0) {
       for (const memo of memos) replaced.push(memo);

@@ -29,6 +29,12 @@ export const SHARED = '';
 /** Takes the place of a value that is not kept. */
 export const NO_VALUE = Symbol('no value');
 
+// Estimates of memory.
+const MEMO_BYTES = 320;
+export const INPUT_BYTES = 256;
+const EDGE_BYTES = 32;
+const POINTER_BYTES = 8;
+
 const NONE: readonly never[] = [];
 
 /** One run of a part. */
@@ -59,8 +65,11 @@ export class Memo extends CacheItem implements Dependent {
   isRandom = false;
   /** An upper bound of the levels of calls below it, without those of {@link checks}. */
   height = 0;
+  /** Upper bounds of its `Footprint`, once it is in the graph. They count twice what two steps have in common. */
+  maxBytes = 0;
+  maxEntityCount = 0;
 
-  /** The number of the last traversal that has reached it. */
+  /** See {@link createMark}. */
   mark = 0;
   readonly #table: MemoTable;
   /** Most memos have one dependent, for which a Set would double their memory. */
@@ -72,6 +81,17 @@ export class Memo extends CacheItem implements Dependent {
     this.#table = table;
   }
 
+  /** The memory of the memo itself, without its value. */
+  get ownBytes(): number {
+    const { checks, inputs, part, steps } = this;
+    return (
+      MEMO_BYTES +
+      part.id.length +
+      EDGE_BYTES * (inputs.length + steps.length) +
+      POINTER_BYTES * checks.length
+    );
+  }
+
   /** The first dependent adds the memo and its steps to the graph. The user's code must not be running. */
   retain(dependent: Dependent): void {
     const known = this.#dependents;
@@ -81,10 +101,23 @@ export class Memo extends CacheItem implements Dependent {
       return;
     }
     this.#dependents = dependent;
+    this.#enterGraph();
+  }
+
+  #enterGraph(): void {
     if (this.reads) this.inputs = this.#table.openInputs(this.reads);
     this.reads = undefined;
-    for (const input of this.inputs) input.add(this);
-    for (const step of this.steps) if (step instanceof Memo) step.retain(this);
+    this.maxBytes = this.ownBytes + INPUT_BYTES * this.inputs.length;
+    for (const input of this.inputs) {
+      input.add(this);
+      if (input.isEntity) this.maxEntityCount += 1;
+    }
+    for (const step of this.steps) {
+      if (!(step instanceof Memo)) continue;
+      step.retain(this);
+      this.maxBytes += step.maxBytes;
+      this.maxEntityCount += step.maxEntityCount;
+    }
     this.#table.retainPart(this.part);
     if (this.value !== NO_VALUE) this.#table.add(this);
   }
@@ -185,40 +218,14 @@ export class MemoTable {
   }
 }
 
-// Estimates of memory.
-const MEMO_BYTES = 320;
-const INPUT_BYTES = 256;
-const EDGE_BYTES = 32;
-const POINTER_BYTES = 8;
+let markCount = 0;
 
-let traversalCount = 0;
-
-/** Measures memos together with all that they depend on. Valid until the next footprint is created. */
-export class Footprint {
-  /** The memory that stays after all values are evicted. */
-  bytes = 0;
-  entityCount = 0;
-  readonly #mark = ++traversalCount;
-
-  add(memo: Memo): void {
-    if (memo.mark === this.#mark) return;
-    memo.mark = this.#mark;
-    const { checks, inputs, part, steps } = memo;
-    this.bytes += MEMO_BYTES + part.id.length;
-    this.bytes += EDGE_BYTES * (inputs.length + steps.length) + POINTER_BYTES * checks.length;
-    for (const step of steps) if (step instanceof Memo) this.add(step);
-    for (const input of inputs) {
-      if (input.mark === this.#mark) continue;
-      input.mark = this.#mark;
-      this.bytes += INPUT_BYTES;
-      if (input.isEntity) this.entityCount += 1;
-    }
-  }
-}
+/** Returns a new number, with which a traversal marks what it has reached. A Set would be several times as slow. */
+export const createMark = (): number => ++markCount;
 
 /** Releases those of the memos in `before` that `after` lacks. */
 export function releaseUnused(dependent: Dependent, before: readonly Memo[], after: readonly Memo[]): void {
-  const mark = ++traversalCount;
+  const mark = createMark();
   for (const memo of after) memo.mark = mark;
   for (const memo of before) if (memo.mark !== mark) memo.release(dependent);
 }
