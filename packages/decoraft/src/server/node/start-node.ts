@@ -21,6 +21,7 @@ import {
   memoryStorage,
 } from '../../storage/index.js';
 import { checkCompiledCode } from '../../project/index.js';
+import { limitHeapGrowth } from '../group/process-heap.js';
 import { stderrLogger } from '../group/stderr-logger.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
@@ -47,6 +48,7 @@ export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   // The command line runs a program up to here, to replay a backup through its machines.
   if (offerProgram(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
+  limitHeapGrowth();
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);
 }
