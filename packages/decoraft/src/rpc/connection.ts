@@ -315,7 +315,7 @@ export class WriteBackpressure {
 }
 
 /** The moments in an interval at which pulses are sent. With fewer, each would block a full node for too long. */
-const PULSE_SLOTS = 16;
+const PULSE_SLOTS = 8;
 
 export interface KeepAliveOptions {
   readonly clock: Clock;

@@ -55,12 +55,12 @@ describe('pulses', () => {
     const clock = new VirtualClock();
     const timesMs = new Set<number>();
     const options = { clock, intervalMs: 4_000, timeoutMs: 15_000, ping() {}, onDead() {} };
-    for (let count = 0; count < 50; count++) {
+    for (let count = 0; count < 100; count++) {
       void new KeepAlive({ ...options, pulse: () => timesMs.add(clock.now()) });
       clock.advance(10);
     }
     clock.advance(8_000);
-    expect([...timesMs]).toEqual([4_000, 4_250, 8_000, 8_250]);
+    expect([...timesMs]).toEqual([4_000, 4_500, 8_000, 8_500]);
   });
 
   test('are not missed if they have arrived during a pause of the client', () => {

@@ -67,7 +67,8 @@ export class EventService {
     if (refusal) throw refusal;
     this.#options.sessions.touch(session);
     const { term } = node.state;
-    if (await measureWhenReady(call, () => node.events.acknowledge(session, positions, call.caller?.account)))
+    const acknowledge = () => node.events.acknowledge(session, positions, call.caller?.account);
+    if (positions.length > 0 && (await measureWhenReady(call, acknowledge)))
       this.#options.sessions.proposeAcknowledged(node);
     if (call.metadata[CONFIRM_SESSION] !== undefined) await this.#confirm(node, session, term, call);
     return encodeSessionTimeout(getSession(node, session).timeoutMs);
