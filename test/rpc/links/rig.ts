@@ -18,7 +18,7 @@ const TOKENS = {
   roles: { 'counter.add': ['*'], 'counter.current': ['*'], 'counter.onChanged': ['*'], locks: ['*'] },
 };
 
-/** Stands for mutual TLS. */
+/** Simulates mutual TLS. */
 function addCertificate(network: Dialer, node: string): Dialer {
   return {
     async dial(address, events, options) {

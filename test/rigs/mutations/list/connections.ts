@@ -200,7 +200,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   {
     name: 'the holder of a lock counts as idle',
     test: 'test/rpc/links/idle-pages.slow.test.ts',
-    title: 'holds a lock',
+    title: 'a lock sends a heartbeat',
     file: 'packages/decoraft/src/client/commands/session-keep-alive.ts',
     find: '!this.#doubt && ',
     replace: '',
@@ -208,7 +208,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   {
     name: 'a page that waits counts as idle',
     test: 'test/rpc/links/idle-pages.slow.test.ts',
-    title: 'awaits a lock',
+    title: 'a lock sends a heartbeat',
     file: 'packages/decoraft/src/client/events/event-dispatcher.ts',
     find: '!options.isWaiting() && ',
     replace: '',
