@@ -48,7 +48,6 @@ export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   // The command line runs a program up to here, to replay a backup through its machines.
   if (offerProgram(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
-  limitHeapGrowth();
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);
 }
@@ -120,6 +119,8 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   announceNode(node);
+  // Last, because a changed flag makes V8 reject the cached code of built-in modules that are loaded later.
+  limitHeapGrowth();
   return node;
 }
 
