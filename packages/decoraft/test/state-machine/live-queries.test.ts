@@ -184,8 +184,8 @@ it('equal calls share a result, and an upgrade notifies those that still watch i
   applyAll(replica, [activate(new FirstLedger(), true)]);
   const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
   const result = replica.queries.watch(call('ledger', 'sum'), kept);
-  expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
-  if ('unwatch' in result) result.unwatch(removed);
+  expect(replica.watch(call('ledger', 'sum'), removed).outcome).toBe(result.outcome);
+  replica.live.unwatch(removed);
   applyAll(replica, [activate(new SecondLedger())]);
   expect([kept.mock.calls.length, removed.mock.calls.length]).toEqual([1, 0]);
 });
