@@ -49,10 +49,9 @@ qry view(id: number): number
 
 describe.each(['query', 'service', 'serviceOfBackend'] as const)('by %s', (way) => {
   it.each([1, 2])('%i users may take all the time of an idle node', async (length) => {
-    const { cluster, countWaiting, signInMany } = await start();
-    const users = await signInMany(length);
-    for (let round = 0; round < 20; round++)
-      await cluster.during(Promise.all(users.map((user) => user[way](200))));
+    const { cluster, countWaiting, keepCalling, signInMany } = await start();
+    for (const user of await signInMany(length)) keepCalling(() => user[way](200));
+    await cluster.until('they have worked for 10 s, or wait', () => workedMs > 10_000 || countWaiting() > 0);
     expect(countWaiting()).toBe(0);
   });
 
