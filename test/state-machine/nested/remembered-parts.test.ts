@@ -1,9 +1,11 @@
 /** Cases in which a remembered part could change a live result, and which random joins rarely reach. */
-import { type AccessRule, cmd, qry, ref, StateMachine } from 'decoraft';
+import { type AccessRule, cmd, index, qry, ref, StateMachine } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { defineOperations, getSources } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
+import { Card, MEMBERS } from '../../rigs/swarm/live/card.js';
+import { defineRelease } from '../../support/releases.js';
 import { createReplica, lowerLimits, SharedLog, view } from './support.js';
 
 type Script = (self: Probe, argument?: unknown) => unknown;
@@ -84,6 +86,9 @@ const orCaught =
     }
   };
 
+const viewPage = ({ replica }: SharedLog, tenant: string): unknown =>
+  view(replica, 'ada', 'cards.byTag', [{ prefix: [tenant], limit: 1 }]).read();
+
 describe('access', () => {
   it('is checked at each level of a current result, also after a remembered refusal', () => {
     const probes = new Probes();
@@ -121,6 +126,25 @@ describe('access', () => {
     probes.view(readValue, 'bob');
     expect(probes.view(readValue, 'bob', 'a').read()).toBe('PermissionDenied');
     expect(view(probes.replica, 'bob', 'probes.hidden', ['root']).read()).toBe('PermissionDenied');
+  });
+
+  it('to one prefix of an index admits to no other', () => {
+    const log = new SharedLog([createReplica({ cards: entities(Card) })]);
+    log.call('cards.change', 't0/0', 'member', MEMBERS.indexOf('ada'));
+    expect(viewPage(log, 't1')).toMatchObject({ items: [] });
+    expect(viewPage(log, 't0')).toBe('PermissionDenied');
+  });
+
+  it('to an index by its active rule does not replace that of the newest release', () => {
+    class ClosedCard extends Card {
+      @index({ countPrefix: 2, access: () => false }) override byTag() {
+        return super.byTag();
+      }
+    }
+    defineRelease(ClosedCard, Card, { partitioned: 'true', 'count byTag': '2' });
+    const leader = createReplica({ cards: entities(Card) });
+    const log = new SharedLog([createReplica({ cards: entities(ClosedCard) })], undefined, leader);
+    expect(viewPage(log, 't0')).toBe('PermissionDenied');
   });
 
   it('that has ended leaves no viewer and no input', () => {

@@ -9,7 +9,7 @@ const SHARING = 'test/state-machine/nested/shared-work.test.ts';
 /** The remembered results of live queries: access, changes, the clock, limits and memory. */
 export const MEMOS: readonly Mutation[] = [
   {
-    name: 'a memo serves a caller whom its check has refused',
+    name: 'a memo serves a caller although its check has refused her',
     test: PARTS,
     file: `${REPLICA}/live/viewpoint.ts`,
     find: ' || admission.value !== undefined',
@@ -95,9 +95,16 @@ export const MEMOS: readonly Mutation[] = [
   },
   {
     name: 'a memo admits to each prefix of a watched index',
-    test: RANDOM,
+    test: PARTS,
     file: `${REPLICA}/calls/run-query.ts`,
     find: ' ${bytesToKey(codec.encode(range))}',
+    replace: '',
+  },
+  {
+    name: 'a memo of the active rule of an index replaces the newest rule',
+    test: PARTS,
+    file: `${REPLICA}/calls/run-query.ts`,
+    find: '${machine === active} ',
     replace: '',
   },
   {
