@@ -1,14 +1,10 @@
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
 import type { HeapGauge } from '../../host/index.js';
 
 const MEBIBYTE = 2 ** 20;
-/** V8 itself allows 30 to 100 % on hosts with little memory. */
-const HEAP_GROWTH_PERCENT = 60;
-
-const readFlags = (): string => [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
 
 /** Reads the old generation, where all state ends up. It only shrinks in a full garbage collection. */
 class ProcessHeap implements HeapGauge {
@@ -18,7 +14,8 @@ class ProcessHeap implements HeapGauge {
 
   /** V8 only reports a limit that includes the young generation, which may be larger than a small old one. */
   get limitBytes(): number {
-    const flag = [...readFlags().matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
+    const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+    const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
     const mebibytes = Number(flag) || resourceLimits?.maxOldGenerationSizeMb || Infinity;
     return Math.min(mebibytes * MEBIBYTE, getHeapStatistics().heap_size_limit);
   }
@@ -71,13 +68,3 @@ const unmeasured: HeapGauge | undefined =
 
 export const processHeap: HeapGauge = unmeasured ?? new ProcessHeap();
 export const processMemory: HeapGauge = unmeasured ?? new ProcessMemory();
-
-/**
- * Limits the garbage between two full collections of this process, unless the operator has done so. On a large host,
- * V8 lets the heap grow to four times its live data. A node reaches that size, because the results of live queries
- * and the cached entities live long enough to enter the old generation.
- */
-export function limitHeapGrowth(): void {
-  if (unmeasured || /--heap[-_]growing[-_]percent/.test(readFlags())) return;
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
-}

@@ -21,7 +21,6 @@ import {
   memoryStorage,
 } from '../../storage/index.js';
 import { checkCompiledCode } from '../../project/index.js';
-import { limitHeapGrowth } from '../group/process-heap.js';
 import { stderrLogger } from '../group/stderr-logger.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
@@ -120,7 +119,6 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   announceNode(node);
   // Last, because a changed flag makes V8 reject the cached code of built-in modules that are loaded later.
-  limitHeapGrowth();
   return node;
 }
 
