@@ -118,7 +118,6 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   announceNode(node);
-  // Last, because a changed flag makes V8 reject the cached code of built-in modules that are loaded later.
   return node;
 }
 
