@@ -74,6 +74,14 @@ describe('a list under access rules', () => {
     expect(readAll()).toEqual(forAll(TITLES));
   });
 
+  it('counts as shared while some viewers still have its last value', () => {
+    const tracker = new Tracker();
+    tracker.view('ada', 'titles');
+    tracker.call('tickets.edit', 'red/0', 'x');
+    tracker.view('bob', 'titles');
+    expect(tracker.replica.live.listMethods()).toMatchObject([{ viewers: 2, results: 1 }]);
+  });
+
   it('remembers a refusal that it has caught', () => {
     const tracker = new Tracker();
     tracker.call('tickets.hideFrom', 'red/2', 'ada');

@@ -23,7 +23,7 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import { estimateFootprint } from './footprint.js';
 import type { MachineInputs } from './inputs.js';
 import { LiveRun, type PartRunner } from './live-run.js';
-import { type Dependent, type Memo, MemoTable, type Part, releaseUnused } from './memos.js';
+import { type Dependent, type Memo, MemoTable, type Part, releaseUnused, SHARED } from './memos.js';
 import { EXISTENCE, type InstanceObserver } from './reads.js';
 import { type Resolved, Viewpoint } from './viewpoint.js';
 
@@ -211,16 +211,15 @@ export class LiveResults {
 
   /** Returns the methods that have viewers now. */
   listMethods(): readonly LiveMethod[] {
-    const byMethod = new Map<string, (Memo | undefined)[]>();
+    const byMethod = new Map<string, { viewers: number; readonly results: Set<unknown> }>();
     for (const { result, where } of this.#viewers.values()) {
-      if (!byMethod.has(where)) byMethod.set(where, []);
-      byMethod.get(where)!.push(result);
+      const method = byMethod.get(where) ?? { viewers: 0, results: new Set() };
+      byMethod.set(where, method);
+      method.viewers += 1;
+      // A viewer that still waits for its turn has an earlier memo of the same part.
+      method.results.add(result?.caller === SHARED && !result.isRandom ? result.part : result);
     }
-    return [...byMethod].map(([where, memos]) => ({
-      where,
-      viewers: memos.length,
-      results: new Set(memos).size,
-    }));
+    return [...byMethod].map(([where, { results, viewers }]) => ({ where, viewers, results: results.size }));
   }
 
   /** Makes a running live query run again when an entity is created or removed. */
