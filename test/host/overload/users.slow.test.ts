@@ -3,7 +3,7 @@ import { cmd, qry, StateMachine } from 'decoraft';
 import { operationId } from 'decoraft/internal/protocol';
 import { createFunctionService } from 'decoraft/internal/rpc';
 import { defineOperations } from 'decoraft/internal/state-machine';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { call } from '../../rigs/swarm/feature.js';
 import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
@@ -110,6 +110,24 @@ it('expensive live queries delay neither other users, nor the commands of their 
   expect(waitsMs.filter((waitMs) => waitMs > 0).length).toBeLessThan(4);
 });
 
+it('a slow live result reaches all its viewers before a change can outdate it', async () => {
+  const { cluster, signInMany } = await start();
+  const users = await signInMany(5);
+  await cluster.during(Promise.all(users.map((user) => user.watch(0))));
+  const outdate = (): void => cluster.node('a').replica.live.invalidateAll();
+  let runCount = 0;
+  const view = vi.spyOn(Desk.prototype, 'view').mockImplementation(() => {
+    work(8);
+    // Stands for a command between two slices, which take no time in this cluster.
+    if (++runCount < 3) void Promise.resolve().then(outdate);
+    return runCount;
+  });
+  onTestFinished(() => view.mockRestore());
+  outdate();
+  await cluster.until('all have the last result', () => users.every(({ values }) => values.has(3)));
+  expect(users.map(({ values }) => [...values])).toEqual(users.map(() => [0, 1, 2, 3]));
+});
+
 async function start() {
   // In development, each command runs twice.
   useProductionMode();
@@ -144,8 +162,10 @@ async function start() {
   const signIn = async (id: string, firstCall: 'command' | 'query' = 'command') => {
     const client = await connect(id);
     const desk = call(client, 'desk').with({ timeoutMs: 600_000 });
+    const values = new Set<unknown>();
     const user = {
       desk,
+      values,
       command: (durationMs: number) => desk.run('write', durationMs),
       query: (durationMs: number) => desk.read('read', durationMs),
       service: (durationMs: number) => client.service('tools').call('work', [durationMs]),
@@ -158,7 +178,7 @@ async function start() {
           name: 'view',
           args: [view],
         });
-        return new Promise<void>((resolve) => live.subscribe(() => resolve()));
+        return new Promise<unknown>((resolve) => live.subscribe(({ value }) => resolve(values.add(value))));
       },
     };
     ids.add(id);

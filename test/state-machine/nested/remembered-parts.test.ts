@@ -206,6 +206,21 @@ describe('a limit', () => {
 });
 
 describe('a nested query', () => {
+  it.each([
+    ['with large arguments', 20, 17_000],
+    ['among very many', 10_100, 0],
+  ])('%s is followed, but not remembered', { tags: 'slow' }, (_, length, padding) => {
+    const probes = new Probes();
+    const read = (text: string) => ref.asSystem(Probe, 'probes', 'a').run(register(readValue), text);
+    const watch = vi.spyOn(probes.replica, 'watch');
+    const viewer = probes.view(
+      () => Array.from({ length }, (_item, id) => read(`${id}`.padStart(padding)))[0],
+    );
+    expect(watch.mock.results[0]!.value.trackingBytes).toBeLessThan(10_000);
+    probes.set('a', 1);
+    expect(viewer.read()).toBe(1);
+  });
+
   it('that reads the clock makes its callers run again', () => {
     const probes = new Probes();
     const part: Script = (self) => at('b', isNegative) || readClock(self);

@@ -268,6 +268,27 @@ export const MEMOS: readonly Mutation[] = [
     replace: "part.kind === 'check'",
   },
   {
+    name: 'a memo keeps arguments of any size',
+    test: PARTS,
+    file: `${REPLICA}/live/live-run.ts`,
+    find: 'part.id.length > MAX_ID_LENGTH || ',
+    replace: 'MAX_ID_LENGTH < 0 || ',
+  },
+  {
+    name: 'a memo has any number of steps',
+    test: PARTS,
+    file: `${REPLICA}/live/live-run.ts`,
+    find: 'this.#reached.size >= MAX_PARTS',
+    replace: 'MAX_PARTS < 0',
+  },
+  {
+    name: 'a memo of a slow query is outdated before its other viewers have a turn',
+    test: 'test/host/overload/users.slow.test.ts',
+    file: 'packages/decoraft/src/host/services/live-stream.ts',
+    find: 'clock.monotonicMs() + durationMs',
+    replace: 'clock.monotonicMs() - durationMs',
+  },
+  {
     name: 'a memo is outside of the budget of the caches',
     test: SHARING,
     file: `${REPLICA}/live/memos.ts`,

@@ -53,7 +53,7 @@ export class LiveQueryService implements Duty {
     this.#host = host;
     this.#queries = queries;
     this.#balance = balance;
-    this.#budget = { weight: 0 };
+    this.#budget = { weight: 0, waiting: new Set() };
     this.methods = [
       { kind: 'stream', name: GROUP_METHOD.live, handle: (_, call) => this.#open(call) },
       {

@@ -2,7 +2,13 @@
  * The live queries of one client. A user's quota of work only counts the runs that she causes herself: the first run of
  * a query, and the repetitions of a refused one. The runs after a change only wait for their turn.
  */
-import { type CheckAccess, createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
+import {
+  areEqualBytes,
+  type CheckAccess,
+  createDeferred,
+  DecoraftError,
+  type Deferred,
+} from '../../base/index.js';
 import {
   type Call,
   countOutcomeBytes,
@@ -51,6 +57,9 @@ function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number
   return delta.length < value.length / 2 ? { kind: 'value', value: delta } : undefined;
 }
 
+const areEqualCalls = (one: Call, other: Call): boolean =>
+  one.machine === other.machine && one.operation === other.operation && areEqualBytes(one.args, other.args);
+
 interface LiveQuery {
   readonly id: number;
   readonly call: Call;
@@ -59,6 +68,8 @@ interface LiveQuery {
   readonly addedMs: number;
   /** False before the first run, while the call is refused, and for a built-in machine. */
   isWatched: boolean;
+  /** Whether its last result also serves the other viewers of the call. */
+  isShared: boolean;
   /** The permission that the last run needed, if it may end without a command. */
   permission?: Parameters<CheckAccess>;
   sent?: Outcome;
@@ -70,6 +81,8 @@ interface LiveQuery {
 export interface Budget {
   /** The total weight of all queries. */
   weight: number;
+  /** The streams that have outdated queries and can send an item, the longest waiting first. */
+  readonly waiting: Set<LiveStream>;
 }
 
 export class LiveStream {
@@ -89,6 +102,8 @@ export class LiveStream {
    */
   readonly #postponed = new Set<LiveQuery>();
   #runCount = 0;
+  /** The call of the last run in this turn, if its result is shared. */
+  #sharedCall: Call | undefined;
   /** The queries whose permission is due for a check. */
   readonly #unchecked = new Set<LiveQuery>();
   /** Set while the client can take another item. */
@@ -127,6 +142,7 @@ export class LiveStream {
       onChange,
       addedMs: this.#host.ports.clock.monotonicMs(),
       isWatched: false,
+      isShared: false,
       keptBytes: 0,
     };
     this.#queries.set(id, query);
@@ -151,6 +167,7 @@ export class LiveStream {
 
   end(error: DecoraftError): void {
     this.#error ??= error;
+    this.#budget.waiting.delete(this);
     for (const id of this.#queries.keys()) this.remove(id);
     this.#nextItem?.reject(this.#error);
     this.#nextItem = undefined;
@@ -199,7 +216,9 @@ export class LiveStream {
   }
 
   readonly #planTurn = (): void => {
-    if (this.#isTurnPlanned || !this.#nextItem || this.#outdated.size + this.#postponed.size === 0) return;
+    if (!this.#nextItem || this.#outdated.size + this.#postponed.size === 0) return;
+    this.#budget.waiting.add(this);
+    if (this.#isTurnPlanned) return;
     this.#isTurnPlanned = true;
     this.#host.ports.scheduler.enqueue('live queries', this.#source, this.#takeTurn);
   };
@@ -212,14 +231,38 @@ export class LiveStream {
       node.verification.assertUsable();
       const ready = node.snapshots.whenRestored() ?? this.#whenPaid();
       if (ready) return void ready.then(this.#planTurn, this.#fail);
-      const updates = this.#runOutdated(node);
-      if (updates.length === 0) return this.#planTurn();
-      this.#nextItem.resolve(encodeLiveUpdates(updates));
-      this.#nextItem = undefined;
+      const { clock, scheduler } = this.#host.ports;
+      const startMs = clock.monotonicMs();
+      this.#serve(node, this.#listDue());
+      if (this.#sharedCall && !scheduler.hasTime)
+        this.#serveOthers(node, this.#sharedCall, clock.monotonicMs() - startMs);
     } catch (thrown) {
       this.#fail(thrown);
     }
   };
+
+  #serve(node: RaftNode, queries: Iterable<LiveQuery>): void {
+    this.#budget.waiting.delete(this);
+    this.#sharedCall = undefined;
+    const updates = this.#runOutdated(node, queries);
+    if (updates.length === 0) return this.#planTurn();
+    this.#nextItem!.resolve(encodeLiveUpdates(updates));
+    this.#nextItem = undefined;
+  }
+
+  /**
+   * Passes a result whose run has ended the slice on to its other viewers, for as long as that run has taken. The next
+   * command may outdate it before their turns, and each of them would then need a run of her own.
+   */
+  #serveOthers(node: RaftNode, call: Call, durationMs: number): void {
+    const { clock } = this.#host.ports;
+    const endMs = clock.monotonicMs() + durationMs;
+    for (const stream of this.#budget.waiting) {
+      if (clock.monotonicMs() >= endMs) return;
+      const query = [...stream.#outdated].find((each) => each.isShared && areEqualCalls(each.call, call));
+      if (query) stream.#serve(node, [query]);
+    }
+  }
 
   readonly #fail = (thrown: unknown): void => this.end(DecoraftError.from(thrown));
 
@@ -229,13 +272,13 @@ export class LiveStream {
     return next?.isWatched ? undefined : this.#account?.whenReady();
   }
 
-  #runOutdated(node: RaftNode): readonly LiveUpdate[] {
+  #runOutdated(node: RaftNode, queries: Iterable<LiveQuery>): readonly LiveUpdate[] {
     const { cluster, replica, state } = node;
     const { scheduler } = this.#host.ports;
     const maxBytes = this.context.connection.maxResultBytes - UPDATE_HEAD_BYTES;
     const updates: LiveUpdate[] = [];
     let bytes = 0;
-    for (const query of this.#listDue()) {
+    for (const query of queries) {
       const result = query.isWatched ? this.#run(query) : measure(this.context, () => this.#run(query));
       const outcome = maskOutcome(this.context, result);
       if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
@@ -250,6 +293,7 @@ export class LiveStream {
       this.#outdated.delete(query);
       this.#postponed.delete(query);
       this.#runCount += 1;
+      this.#sharedCall = query.isShared ? query.call : undefined;
       if (!scheduler.hasTime) break;
     }
     return updates;
@@ -272,12 +316,13 @@ export class LiveStream {
   }
 
   #run(query: LiveQuery): Outcome {
-    const { outcome, trackingBytes } = this.#replica.watch(
+    const { isShared, outcome, trackingBytes } = this.#replica.watch(
       query.call,
       query.onChange,
       this.#createCheck(query),
     );
     query.isWatched = trackingBytes !== undefined;
+    query.isShared = isShared === true;
     return this.#keep(query, countOutcomeBytes(outcome) + (trackingBytes ?? 0)) ?? outcome;
   }
 
@@ -310,6 +355,7 @@ export class LiveStream {
     } catch (thrown) {
       this.#replica.live.unwatch(query.onChange);
       query.isWatched = false;
+      query.isShared = false;
       // Otherwise the repeats of results that are never sent could fill all the time of a node.
       account.spendBytes(bytes);
       return toErrorOutcome(CODEC, thrown);

@@ -335,7 +335,7 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
       isGuarded &&
       !isInRule &&
       guard?.admitsEverybody(toAccessRequest(request, request.bound.machine)) === false;
-    if (!live.run?.sharesParts) {
+    if (!live.run?.sharesParts || live.run.hasReachedLimit) {
       if (needsCheck) this.#checkAccess(request);
       return this.#perform(request);
     }

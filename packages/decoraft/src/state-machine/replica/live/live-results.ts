@@ -45,6 +45,8 @@ export interface WatchedResult {
   readonly outcome: Outcome;
   /** The estimated memory that following the result takes; `undefined` if the call is not watched. */
   readonly trackingBytes?: number;
+  /** Whether the result also serves the other viewers of this call, until the next change. */
+  readonly isShared?: boolean;
 }
 
 /** A query of a client, or the access rule that admits it. */
@@ -123,7 +125,9 @@ export class LiveResults {
     viewer.isNotified = false;
     this.#update = { viewer, replaced };
     try {
-      return { outcome: query(), trackingBytes: viewer.bytes };
+      const outcome = query();
+      const { caller, isRandom } = viewer.result!;
+      return { outcome, trackingBytes: viewer.bytes, isShared: caller === SHARED && !isRandom };
     } finally {
       this.#update = undefined;
       releaseUnused(viewer, replaced, viewer.memos);

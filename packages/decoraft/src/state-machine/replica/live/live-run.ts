@@ -23,6 +23,10 @@ import type { Resolved, Viewpoint } from './viewpoint.js';
 
 /** The memory of an entry in the table of memos. */
 const ENTRY_BYTES = 64;
+/** Each part keeps its own copy of its arguments. V8 also gives all texts of one length above 16,383 the same hash. */
+const MAX_ID_LENGTH = 4_096;
+/** Memos enter and leave the graph outside of the time limit. */
+const MAX_PARTS = 10_000;
 
 export interface PartRunner {
   /** Returns a value that shares no object with the state or with the user's code. */
@@ -53,7 +57,10 @@ let versionCount = 0;
 export class LiveRun {
   readonly timeMs: number;
   readonly sharesParts: boolean;
-  /** Set if a limit of nested calls may have had another effect than in a plain query. No memo may then be kept. */
+  /**
+   * Set if a limit of nested calls may have had another effect than in a plain query, or if the parts are too many or
+   * too large. No memo may then be kept.
+   */
   hasReachedLimit = false;
   readonly #options: LiveRunOptions;
   /** The latest memo of each part that this run has reached. Its checks have admitted the caller. */
@@ -90,6 +97,7 @@ export class LiveRun {
 
   /** Returns or throws the result of a part, as a step of the running one. The caller must not change the value. */
   use(part: Part, runner: PartRunner): unknown {
+    if (part.id.length > MAX_ID_LENGTH || this.#reached.size >= MAX_PARTS) this.hasReachedLimit = true;
     const known = this.#options.table.findPart(part.id) ?? this.#newParts.get(part.id);
     if (!known) this.#newParts.set(part.id, part);
     const ending = this.#reach(known ?? part, runner);
