@@ -13,6 +13,7 @@ import {
   WHOLE_MACHINE,
   WriteSet,
 } from './reads.js';
+import { listItems, type SmallSet, withItem, withoutItem } from './small-set.js';
 
 interface Reader {
   /** Must remove the reader from all its inputs. */
@@ -23,9 +24,9 @@ interface Reader {
 export class Input {
   /** Whether it stands for the existence of an entity, which each call of that entity reads. */
   readonly isEntity: boolean;
-  /** The number of the last traversal that has counted it. */
+  /** See `createMark`. */
   mark = 0;
-  readonly #readers = new Set<Reader>();
+  #readers: SmallSet<Reader>;
   readonly #onUnused: () => void;
 
   constructor(isEntity: boolean, onUnused: () => void) {
@@ -34,15 +35,16 @@ export class Input {
   }
 
   add(reader: Reader): void {
-    this.#readers.add(reader);
+    this.#readers = withItem(this.#readers, reader);
   }
 
   remove(reader: Reader): void {
-    if (this.#readers.delete(reader) && this.#readers.size === 0) this.#onUnused();
+    this.#readers = withoutItem(this.#readers, reader);
+    if (!this.#readers) this.#onUnused();
   }
 
   invalidate(): void {
-    for (const reader of this.#readers) reader.invalidate();
+    for (const reader of listItems(this.#readers)) reader.invalidate();
   }
 }
 

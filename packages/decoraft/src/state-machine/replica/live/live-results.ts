@@ -6,7 +6,7 @@
  * has read. This follows Salsa, and the verifying traces of "Build Systems à la Carte" (Mokhov et al., 2018, §4.2.2).
  *
  * A check that admits its caller does not make a result personal. The memo lists the check, and serves each other
- * caller who passes it too. Only a refusal, or reading the principal, gives a caller a memo of her own.
+ * caller who passes it too. Only a refusal, or reading the principal, makes a memo personal.
  *
  * All of this is local to one node. Commands never use a memo, because replicas remember different things.
  *
@@ -97,7 +97,7 @@ export class LiveResults {
   /** By their listeners. */
   readonly #viewers = new Map<() => void, Viewer>();
   readonly #clockReaders = new Set<Viewer>();
-  /** The time that live queries see. It stands still between entries and ticks, so that they can share results. */
+  /** The time that live queries see. It is constant between entries and ticks, so that they can share results. */
   #timeMs = -Infinity;
   /** Set during {@link watch}. `replaced` has the memos that the viewer may no longer need afterwards. */
   #update: { readonly viewer: Viewer; readonly replaced: Memo[] } | undefined;

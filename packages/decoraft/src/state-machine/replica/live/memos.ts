@@ -6,6 +6,7 @@ import type { MachineId } from '../../../protocol/index.js';
 import { type CacheBudget, CacheItem } from '../../../rows/index.js';
 import { type Input, MachineInputs } from './inputs.js';
 import type { ReadSet } from './reads.js';
+import { listItems, type SmallSet, withItem, withoutItem } from './small-set.js';
 
 /** A piece of work whose result can be remembered. */
 export interface Part {
@@ -24,7 +25,7 @@ export interface Dependent {
   doubt(): void;
 }
 
-/** Takes the place of the caller in a memo that serves each caller whom its checks admit. */
+/** Takes the place of the caller in a memo that serves each caller that passes its checks. */
 export const SHARED = '';
 /** Takes the place of a value that is not kept. */
 export const NO_VALUE = Symbol('no value');
@@ -46,7 +47,7 @@ export class Memo extends CacheItem implements Dependent {
   /** If two memos of a part have the same version, they have equal values. */
   version = 0;
 
-  // All that the run itself has used.
+  // The dependencies of the run itself.
   /** Becomes {@link inputs} when the memo enters the graph. */
   reads: Map<MachineId, ReadSet> | undefined;
   inputs: readonly Input[] = NONE;
@@ -55,7 +56,7 @@ export class Memo extends CacheItem implements Dependent {
   hasReadClock = false;
 
   // These also include its steps.
-  /** The ID of the only caller for whom the value holds, or {@link SHARED}. */
+  /** The ID of the only caller that may receive the value, or {@link SHARED}. */
   caller = SHARED;
   /** The checks that a caller must pass to receive the value, in the order of the run. */
   checks: readonly Part[] = NONE;
@@ -72,8 +73,7 @@ export class Memo extends CacheItem implements Dependent {
   /** See {@link createMark}. */
   mark = 0;
   readonly #table: MemoTable;
-  /** Most memos have one dependent, for which a Set would double their memory. */
-  #dependents: Dependent | Set<Dependent> | undefined;
+  #dependents: SmallSet<Dependent>;
 
   constructor(part: Part, table: MemoTable) {
     super();
@@ -94,14 +94,9 @@ export class Memo extends CacheItem implements Dependent {
 
   /** The first dependent adds the memo and its steps to the graph. The user's code must not be running. */
   retain(dependent: Dependent): void {
-    const known = this.#dependents;
-    if (known === dependent) return;
-    if (known) {
-      this.#dependents = (known instanceof Set ? known : new Set([known])).add(dependent);
-      return;
-    }
-    this.#dependents = dependent;
-    this.#enterGraph();
+    const isNew = !this.#dependents;
+    this.#dependents = withItem(this.#dependents, dependent);
+    if (isNew) this.#enterGraph();
   }
 
   #enterGraph(): void {
@@ -122,12 +117,11 @@ export class Memo extends CacheItem implements Dependent {
     if (this.value !== NO_VALUE) this.#table.add(this);
   }
 
-  /** Reverses {@link retain}. */
+  /** Reverses {@link retain}. Both may be repeated. */
   release(dependent: Dependent): void {
-    const known = this.#dependents;
-    const isLast = known instanceof Set ? known.delete(dependent) && known.size === 0 : known === dependent;
-    if (!isLast) return;
-    this.#dependents = undefined;
+    if (!this.#dependents) return;
+    this.#dependents = withoutItem(this.#dependents, dependent);
+    if (this.#dependents) return;
     this.invalidate();
     this.evict();
     this.#table.releasePart(this.part);
@@ -145,9 +139,7 @@ export class Memo extends CacheItem implements Dependent {
   doubt(): void {
     if (this.state !== 'current') return;
     this.state = 'doubtful';
-    const dependents = this.#dependents;
-    if (dependents instanceof Set) for (const dependent of dependents) dependent.doubt();
-    else dependents?.doubt();
+    for (const dependent of listItems(this.#dependents)) dependent.doubt();
   }
 
   evict(): boolean {
