@@ -269,3 +269,36 @@ describe('a nested query', () => {
     expect(viewer.read()).toEqual([1, 1]);
   });
 });
+
+describe('a query that exceeds a limit', () => {
+  const overflow = (): number => 1 + overflow();
+  const FAULT = 'ResourceExhausted';
+
+  it('runs once for all its viewers, and again after growing pauses', () => {
+    const probes = new Probes();
+    const query = vi.fn<Script>(() => (at('a', readValue) === 1 ? overflow() : 'fine'));
+    const viewers = ['ada', 'bob'].map((user) => probes.view(query, user));
+    const readAfter = (seconds: number): unknown[] => {
+      for (let left = seconds; left > 0; left--) probes.replica.live.tick();
+      return [...viewers.map(({ read }) => read()), query.mock.calls.length];
+    };
+    probes.set('a', 1);
+    expect(readAfter(0)).toEqual([FAULT, FAULT, 2]);
+    expect(readAfter(2)).toEqual([FAULT, FAULT, 3]);
+    probes.set('a', 2);
+    expect(readAfter(3)).toEqual([FAULT, FAULT, 3]);
+    expect(readAfter(1)).toEqual(['fine', 'fine', 4]);
+  });
+
+  const readAsAda: Script = (self) => self['context'].principal.id !== 'ada' || overflow();
+
+  it.each<[string, Script, Script, unknown]>([
+    ['has read its caller', () => at('a', readAsAda), () => true, true],
+    ['does so in a rule', readA, (_self, user) => user !== 'ada' || overflow(), 0],
+    ['has passed a rule that refuses the others', () => at('a', overflow), isAda, 'PermissionDenied'],
+  ])('only fails for one viewer if it %s', (_, query, rule, ofOthers) => {
+    const probes = new Probes();
+    probes.guard('a', rule);
+    expect(['ada', 'bob'].map((user) => probes.view(query, user).read())).toEqual([FAULT, ofOthers]);
+  });
+});

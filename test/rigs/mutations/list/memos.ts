@@ -75,7 +75,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo from within a rule serves a query',
     test: PARTS,
-    file: `${REPLICA}/calls/nested-calls.ts`,
+    file: `${REPLICA}/calls/nested-requests.ts`,
     find: '${action} ${isInRule} ',
     replace: '${action} ',
   },
@@ -89,7 +89,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo admits to each prefix of a nested index',
     test: RANDOM,
-    file: `${REPLICA}/calls/nested-calls.ts`,
+    file: `${REPLICA}/calls/nested-requests.ts`,
     find: '`=${key}` : `:${args}`',
     replace: "`=${key}` : kind === 'check' ? '' : `:${args}`",
   },
@@ -314,6 +314,20 @@ export const MEMOS: readonly Mutation[] = [
     test: PARTS,
     file: `${REPLICA}/replica-core.ts`,
     find: 'this.live.unwatch(onChange);',
+    replace: '',
+  },
+  {
+    name: 'a shared fault has been caused by one caller',
+    test: PARTS,
+    file: `${REPLICA}/live/live-run.ts`,
+    find: 'this.#isOnOwnPath || ',
+    replace: '',
+  },
+  {
+    name: 'a shared fault reaches callers who have not passed its checks',
+    test: PARTS,
+    file: `${REPLICA}/live/live-run.ts`,
+    find: 'this.#finish(memo, this.#passed);',
     replace: '',
   },
 ];

@@ -12,11 +12,9 @@
  * Within a live query, each call and each check of access is a part that may be remembered: see `live/`.
  */
 import {
-  bytesToKey,
   DecoraftError,
   getErrorMessageWithoutCode,
   hasCode,
-  keyToBytes,
   type Principal,
   rethrowFault,
 } from '../../../base/index.js';
@@ -45,7 +43,6 @@ import { ABORTED } from '../../state/undo-log.js';
 import { detachError } from '../common/entry-result.js';
 import type { LiveResults } from '../live/live-results.js';
 import type { PartRunner } from '../live/live-run.js';
-import type { Part } from '../live/memos.js';
 import type { Obstacles } from '../execution/obstacles.js';
 import type { TableOpener } from '../execution/open-tables.js';
 import type { MethodRunner } from '../execution/running-command.js';
@@ -55,9 +52,17 @@ import type { PendingEntries } from '../common/stored-entries.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Visit } from '../registry/instances.js';
 import type { BoundOperation } from '../registry/operation.js';
-import type { AccessRequest, Features, RuleRunner } from '../registry/seams.js';
+import type { Features, RuleRunner } from '../registry/seams.js';
 import type { Attempt, Change } from './attempt.js';
 import { copyAgain, copyValue } from './copy-value.js';
+import {
+  encodeArguments,
+  type NestedPart,
+  type Request,
+  toAccessRequest,
+  toPart,
+  toRequest,
+} from './nested-requests.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { memoizeOutcome } from './protect-fields.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
@@ -91,23 +96,6 @@ interface Frame extends Origin, PartitionedCaller {
   readonly outer: Frame | undefined;
   readonly depth: number;
   /** Whether an access rule is running, in this frame or around it. */
-  readonly isInRule: boolean;
-}
-
-/** A call that its caller may make, with checked arguments. */
-interface Request {
-  readonly action: 'call' | 'list' | 'count';
-  readonly bound: BoundOperation;
-  /** `undefined` for an index. */
-  readonly key: string | undefined;
-  /** Returns new objects each time. The first argument is the key, or the range of an index. */
-  readonly readArguments: () => readonly unknown[];
-}
-
-/** A request of a live query, or its check. It outlasts the call, so it refers to no object of the user's code. */
-interface NestedPart extends Part, Omit<Request, 'readArguments'> {
-  /** The encoded arguments, one character per byte. Empty if only the key matters. */
-  readonly args: string;
   readonly isInRule: boolean;
 }
 
@@ -255,10 +243,9 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     });
   }
 
-  runPart({ action, args, bound, isInRule, key, kind }: NestedPart): unknown {
-    const { codec } = this.#group;
-    const readArguments = () => (args === '' ? [key] : (codec.decode(keyToBytes(args)) as unknown[]));
-    const request = { action, bound, key, readArguments };
+  runPart(part: NestedPart): unknown {
+    const { isInRule, kind } = part;
+    const request = toRequest(this.#group.codec, part);
     const outer = this.#frame;
     // A part may run again without the rule that has called it.
     this.#frame = { ...outer, isInRule };
@@ -339,12 +326,10 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
       if (needsCheck) this.#checkAccess(request);
       return this.#perform(request);
     }
-    const values = request.readArguments();
-    const isIndexed = request.key === undefined;
-    const args = isIndexed || values.length > 1 ? bytesToKey(codec.encode(values)) : '';
+    const args = encodeArguments(codec, request);
     if (needsCheck) {
       // The rule of an entity does not see the arguments.
-      const check = toPart('check', request, isIndexed ? args : '', isInRule);
+      const check = toPart('check', request, request.key === undefined ? args : '', isInRule);
       const refusal = copyAgain(codec, live.run.use(check, this)) as Refusal | undefined;
       if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
     }
@@ -517,25 +502,6 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
 function createRootFrame({ isLogged, machine, obstacles }: Root): Frame {
   const kind = obstacles ? 'command' : 'query';
   return { machine, isLogged, kind, outer: undefined, depth: 0, isInRule: false, partition: undefined };
-}
-
-function toAccessRequest({ bound, key, readArguments }: Request, machine: RegisteredMachine): AccessRequest {
-  const { operation, own } = bound;
-  return key === undefined
-    ? { machine, method: own, range: readArguments()[0] as IndexRange, nested: operation }
-    : { machine, key, method: operation, nested: operation };
-}
-
-function toPart(
-  kind: Part['kind'],
-  { action, bound, key }: Request,
-  args: string,
-  isInRule: boolean,
-): NestedPart {
-  // The encoded arguments include the key.
-  const address = args === '' ? `=${key}` : `:${args}`;
-  const id = `${kind} ${action} ${isInRule} ${bound.where}${address}`;
-  return { id, kind, action, bound, key, args, isInRule };
 }
 
 const isSameInstance = (

@@ -24,6 +24,7 @@ import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { Features } from '../registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
+import type { NestedPart } from './nested-requests.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { CallChecker } from './call-checker.js';
@@ -32,7 +33,7 @@ import type { PartRunner } from '../live/live-run.js';
 import type { Part } from '../live/memos.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import type { CommandObserver } from '../execution/running-command.js';
-import type { UserCall, UserCalls } from '../execution/user-calls.js';
+import { CallFailed, type UserCall, type UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../state/bugs.js';
 import { findLineOfWrite } from '../../state/read-only/read-only-run.js';
 
@@ -222,24 +223,25 @@ export class QueryRunner {
 
   /** Returns the result of `run`, or a remembered one. */
   #resolve(part: Part, call: UserCall, run: () => unknown, observers: LiveObservers): unknown {
-    const { calls, live, machines } = this.#options;
+    const { calls, codec, live, machines } = this.#options;
     const { method, principal } = call;
+    const createRunner = (nested: NestedCalls): PartRunner => ({
+      runPart(each) {
+        if (each.id === part.id) return run();
+        return measure(observers.parts, () => nested.runQuery(() => nested.runPart(each as NestedPart)));
+      },
+    });
     const enter: LiveRoot['enter'] = (work) => {
       const root = { machine: machines.find(call.machine.id)!.active, isLogged: false, principal };
-      return calls.runLocal(call, () =>
-        this.withRules(root, (nested) =>
-          work({
-            runPart: (each) =>
-              each.id === part.id
-                ? run()
-                : measure(observers.parts, () => nested.runQuery(() => (nested as PartRunner).runPart(each))),
-          }),
-        ),
-      );
+      const attempt = () => this.withRules(root, (nested) => work(createRunner(nested)));
+      return measure(observers.whole, () => calls.runLocal(call, attempt), hasErrorOutcome);
     };
-    const enterMeasured: LiveRoot['enter'] = (work) =>
-      measure(observers.whole, () => enter(work), hasErrorOutcome);
-    return live.resolve({ where: method, part, principal, enter: enterMeasured });
+    const describeFault = (thrown: unknown): Outcome | undefined => {
+      // After earlier faults, a caller has a shorter time limit than the others.
+      const isCertain = thrown instanceof CallFailed && !thrown.mayBeInnocent;
+      return isCertain && part.kind === 'root' ? toErrorOutcome(codec, thrown) : undefined;
+    };
+    return live.resolve({ where: method, part, principal, enter, describeFault });
   }
 
   #runWatched(query: Query): Outcome {

@@ -20,10 +20,11 @@ import { getRangeThrough, type GroupRows, type MachineRows } from '../../../rows
 import type { ValueCodec } from '../../api/machine.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { FaultPauses } from './fault-pauses.js';
 import { estimateFootprint } from './footprint.js';
 import type { MachineInputs } from './inputs.js';
 import { LiveRun, type PartRunner } from './live-run.js';
-import { type Dependent, type Memo, MemoTable, type Part, releaseUnused, SHARED } from './memos.js';
+import { type Dependent, type Memo, MemoTable, type Part, releaseUnused } from './memos.js';
 import { EXISTENCE, type InstanceObserver } from './reads.js';
 import { type Resolved, Viewpoint } from './viewpoint.js';
 
@@ -57,6 +58,8 @@ export interface LiveRoot {
   readonly principal: Principal | undefined;
   /** Calls `work` within the limits of one call, and again if that is interrupted. */
   enter(work: (runner: PartRunner) => Resolved | undefined): Resolved | undefined;
+  /** If {@link enter} has thrown because the code has exceeded a limit, returns the result for that. */
+  describeFault(thrown: unknown): Outcome | undefined;
 }
 
 export interface LiveMethod {
@@ -96,6 +99,7 @@ export class LiveResults {
   readonly #table: MemoTable;
   /** By their listeners. */
   readonly #viewers = new Map<() => void, Viewer>();
+  readonly #faults = new FaultPauses();
   readonly #clockReaders = new Set<Viewer>();
   /** The time that live queries see. It is constant between entries and ticks, so that they can share results. */
   #timeMs = -Infinity;
@@ -126,8 +130,7 @@ export class LiveResults {
     this.#update = { viewer, replaced };
     try {
       const outcome = query();
-      const { caller, isRandom } = viewer.result!;
-      return { outcome, trackingBytes: viewer.bytes, isShared: caller === SHARED && !isRandom };
+      return { outcome, trackingBytes: viewer.bytes, isShared: viewer.result!.isShared };
     } finally {
       this.#update = undefined;
       releaseUnused(viewer, replaced, viewer.memos);
@@ -171,6 +174,12 @@ export class LiveResults {
       // A part may have caught an error of the disk.
       rows.assertReadable();
       return resolved;
+    } catch (thrown) {
+      const error = root.describeFault(thrown);
+      const shared = error && this.run?.shareFault(root.part, error);
+      if (!shared) throw thrown;
+      this.#faults.add(shared.memos[0]!, viewpoint.findLatest(root.part));
+      return shared;
     } finally {
       this.run = undefined;
     }
@@ -199,8 +208,9 @@ export class LiveResults {
     return true;
   }
 
-  /** Notifies the viewers whose queries or rules have read the clock. Their next run sees a new time. */
+  /** Must be called every second. Notifies the viewers whose results depend on the time. */
   tick(): void {
+    this.#faults.tick();
     this.#timeMs = -Infinity;
     for (const viewer of this.#clockReaders) viewer.doubt();
   }
@@ -221,7 +231,7 @@ export class LiveResults {
       byMethod.set(where, method);
       method.viewers += 1;
       // A viewer that still waits for its turn has an earlier memo of the same part.
-      method.results.add(result?.caller === SHARED && !result.isRandom ? result.part : result);
+      method.results.add(result?.isShared ? result.part : result);
     }
     return [...byMethod].map(([where, { results, viewers }]) => ({ where, viewers, results: results.size }));
   }

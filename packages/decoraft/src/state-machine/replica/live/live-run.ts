@@ -73,6 +73,10 @@ export class LiveRun {
   #addedBytes = 0;
   /** Whether the run may have used a memo of an earlier run. */
   #hasFoundMemo = false;
+  /** The checks that have admitted the caller so far. */
+  readonly #passed: Part[] = [];
+  /** Whether another caller who passes those checks might not have come to the running code. True within a check. */
+  #isOnOwnPath = false;
 
   constructor(options: LiveRunOptions) {
     this.#options = options;
@@ -91,7 +95,19 @@ export class LiveRun {
     // A refusal never enters the graph, where the entities of its remembered parts would be counted.
     if (ending.kind === 'threw' && root.kind === 'check' && this.#hasFoundMemo) return undefined;
     if (ending.kind === 'threw') throw ending.thrown;
-    const { memo, value } = ending;
+    return this.#toResolved(ending.memo, ending.value);
+  }
+
+  /** After a fault has ended this run, returns its error as a shared result, unless the caller may have caused it. */
+  shareFault(root: Part, error: unknown): Resolved | undefined {
+    if (this.#isOnOwnPath || this.hasReachedLimit || !this.sharesParts) return undefined;
+    const memo = new Memo(root, this.#options.table);
+    memo.value = error;
+    this.#finish(memo, this.#passed);
+    return this.#toResolved(memo, error);
+  }
+
+  #toResolved(memo: Memo, value: unknown): Resolved {
     return { value, memos: [memo, ...memo.checks.map((check) => this.#reached.get(check)!)] };
   }
 
@@ -116,6 +132,7 @@ export class LiveRun {
   }
 
   noteCaller(): void {
+    this.#isOnOwnPath = true;
     this.#recording!.memo.hasReadCaller = true;
   }
 
@@ -144,8 +161,14 @@ export class LiveRun {
   #reach(part: Part, runner: PartRunner): Ending {
     const reached = this.#reached.get(part);
     if (reached && reached.value !== NO_VALUE) return toEnding(reached);
+    const wasOnOwnPath = this.#isOnOwnPath;
+    if (part.kind === 'check') this.#isOnOwnPath = true;
     const ending = reached ? this.#run(part, runner, undefined) : this.#update(part, runner);
     this.#reached.set(part, ending.memo);
+    if (isAdmission(ending)) {
+      this.#passed.push(part);
+      this.#isOnOwnPath = wasOnOwnPath;
+    }
     return ending;
   }
 
@@ -154,6 +177,7 @@ export class LiveRun {
     const previous = viewpoint.findLatest(part);
     if (!previous) return this.#run(part, runner, undefined);
     this.#hasFoundMemo = true;
+    if (previous.caller !== SHARED) this.#isOnOwnPath = true;
     const current = viewpoint.findCurrent(part);
     if (current && this.#passesAll(current.checks, runner)) {
       current.uses += 1;

@@ -81,6 +81,10 @@ export class Memo extends CacheItem implements Dependent {
     this.#table = table;
   }
 
+  get isShared(): boolean {
+    return this.caller === SHARED && !this.isRandom;
+  }
+
   /** The memory of the memo itself, without its value. */
   get ownBytes(): number {
     const { checks, inputs, part, steps } = this;
