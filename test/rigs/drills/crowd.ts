@@ -4,8 +4,6 @@
  * then the leader is killed. No command may fail, no session may expire, the viewers must spread over all nodes
  * again, and each final list must equal a model.
  *
- * `--pause` sets the seconds between two nodes of the deployment, like `minReadySeconds` of Kubernetes. Without a
- * pause, the last node has almost all pages, and two cores cannot move them within the time limit of a command.
  * With `--balancer`, the pages have one address, and each new connection reaches a random ready node.
  */
 import { ok } from 'node:assert';
@@ -32,7 +30,6 @@ const { values } = parseArgs({
     users: { type: 'string', default: '1000' },
     members: { type: 'string', default: '10' },
     rate: { type: 'string', default: '20' },
-    pause: { type: 'string', default: '25' },
     balancer: { type: 'boolean' },
   },
 });
@@ -71,7 +68,6 @@ await observe('Steady edits', () => pause(5_000));
 for (const id of Object.keys(peers)) {
   await observe(`SIGTERM to ${id}`, () => stop(id, 'SIGTERM'));
   await observe(`${id} starts with release 2`, () => start(id, newProgram));
-  await observe('The deployment pauses', () => pause(1_000 * Number(values.pause)));
 }
 await observe('The group switches', () =>
   until('release 2 is active', async () => (await operator.info()).releases['chores'] === 2),

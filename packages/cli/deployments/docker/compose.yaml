@@ -15,6 +15,7 @@ x-node: &node # All nodes run the image that node-1 builds.
   image: ${COMPOSE_PROJECT_NAME}-node
   pull_policy: never
   restart: unless-stopped
+  stop_grace_period: 60s
   networks:
     default:
       aliases: [nodes]

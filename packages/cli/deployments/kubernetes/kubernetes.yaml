@@ -23,6 +23,7 @@ spec:
       labels:
         app: '{{service}}'
     spec:
+      terminationGracePeriodSeconds: 60
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:

@@ -5,7 +5,7 @@
  * that has restarted would have no viewers, and all viewers of a node that stops would reach the others at once.
  *
  * - A node with more than its share ends some streams, and their clients choose another node.
- * - A node that stops ends all streams in the same way, a few at a time.
+ * - A node that stops ends all streams in the same way, a few at a time. That also paces a rolling deployment.
  * - A node that crashes can do neither. So each client learns in advance over which time to spread its return.
  *
  * Not implemented: weights for nodes or viewers, because random viewers cost about the same in large numbers.
@@ -23,8 +23,12 @@ import type { QueryService } from './query-service.js';
 const ARRIVAL_MS = 10;
 /** Planned moves leave most of the time of the other nodes to commands. */
 const MOVE_INTERVAL_MS = 4 * ARRIVAL_MS;
-/** The longest time over which viewers leave. It delays a deployment, and the last page after a crash. */
+/** The longest time over which viewers return after a crash. Their pages are stale meanwhile. */
 const MAX_SPREAD_MS = 3_000;
+/** The longest time over which a node moves viewers. Kubernetes kills a stopping process after 30 s by default. */
+const MAX_MOVE_MS = 20_000;
+/** The loads are compared again after this many moves. */
+const MOVES_PER_ROUND = 75;
 const STEP_MS = 50;
 /** The pause between two comparisons with the other members. */
 const ROUND_MS = 2_000;
@@ -45,6 +49,7 @@ interface Load {
   readonly viewers: number;
   /** For how long the member has been ready for viewers; negative if it is not ready. */
   readonly readyMs: number;
+  readonly isStopping: boolean;
 }
 
 export class ViewerBalance implements Duty {
@@ -112,13 +117,16 @@ export class ViewerBalance implements Duty {
   }
 
   get #load(): Load {
-    const readyMs = this.#isStopping ? -1 : this.#nowMs - this.#servingSinceMs - WARM_UP_MS;
-    return { viewers: this.#viewers.size, readyMs };
+    const readyMs = this.#nowMs - this.#servingSinceMs - WARM_UP_MS;
+    return { viewers: this.#viewers.size, readyMs, isStopping: this.#isStopping };
   }
 
   /** Never rejects. */
   async #moveSurplus(node: RaftNode): Promise<void> {
-    const others = await this.#fetchLoads(node);
+    const loads = await this.#fetchLoads(node);
+    // Clients could choose the stopping member, and its own viewers are already on their way.
+    if (this.#isStopping || loads.some(({ isStopping }) => isStopping)) return;
+    const others = loads.filter(({ readyMs }) => readyMs >= 0);
     const own = this.#viewers.size;
     const mean = others.reduce((sum, { viewers }) => sum + viewers, own) / (others.length + 1);
     const underused = others.filter(
@@ -128,10 +136,10 @@ export class ViewerBalance implements Duty {
     // A later viewer could have chosen those members. Its client may be unable to reach them, and would move forever.
     const readySinceMs = this.#nowMs - Math.min(...underused.map(({ readyMs }) => readyMs));
     const movable = [...this.#viewers].filter(({ openedMs }) => openedMs < readySinceMs);
-    await this.#move(node, movable.slice(0, Math.min(own - mean, MAX_SPREAD_MS / MOVE_INTERVAL_MS)));
+    await this.#move(node, movable.slice(0, Math.min(own - mean, MOVES_PER_ROUND)));
   }
 
-  /** Returns the loads of the other members that respond and are ready. */
+  /** Returns the loads of the other members that respond. */
   async #fetchLoads({ id: ownId, members }: RaftNode): Promise<readonly Load[]> {
     const request = {
       service: this.#service,
@@ -146,14 +154,14 @@ export class ViewerBalance implements Duty {
           .then((response) => [decodeValue(response) as Load])
           .catch(() => []),
       );
-    return (await Promise.all(fetching)).flat().filter(({ readyMs }) => readyMs >= 0);
+    return (await Promise.all(fetching)).flat();
   }
 
-  /** Ends these streams in steps, within {@link MAX_SPREAD_MS}. */
+  /** Ends these streams in steps, within {@link MAX_MOVE_MS}. */
   async #move({ id, members }: RaftNode, viewers: readonly Viewer[]): Promise<void> {
     const message = 'this node is stopping or has more than its share of viewers; continue on another node';
     const error = createRefusal('Unavailable', message, { movesFrom: members.findAddress(id) ?? '' });
-    const intervalMs = Math.min(MOVE_INTERVAL_MS, MAX_SPREAD_MS / viewers.length);
+    const intervalMs = Math.min(MOVE_INTERVAL_MS, MAX_MOVE_MS / viewers.length);
     const startMs = this.#nowMs;
     for (const [at, { end }] of viewers.entries()) {
       const waitMs = startMs + at * intervalMs - this.#nowMs;

@@ -34,12 +34,14 @@ export async function prepareStop({ flush, hasStopped, node, ports, server }: Cl
   closingTransfers.set(server, closingTransfers.get(server)?.then(() => transfer) ?? transfer);
   await transfer;
   if (hasOnlyState) await untilCopied(node, ports);
-  await flush();
-  if (hasStopped() || node.verification.hasDiverged || !node.snapshots.hasUnsavedCalls) return;
   const hasKeptLeadership = node.isLeader;
-  // Encoding a state would delay the transfers of other groups.
-  await closingTransfers.get(server);
-  await takeClosingSnapshot(node, ports);
+  await flush();
+  if (hasStopped() || node.verification.hasDiverged) return;
+  if (node.snapshots.hasUnsavedCalls) {
+    // Encoding a state would delay the transfers of other groups.
+    await closingTransfers.get(server);
+    await takeClosingSnapshot(node, ports);
+  }
   // The node may have been elected in the meantime.
   if (!hasKeptLeadership) await transferLeadership(node, ports);
 }
