@@ -8,6 +8,8 @@ const WAITED_WITHIN_MS = 10;
 const MEMORY_MS = 5_000;
 /** A source is lighter than another if its own overrun was shorter by this factor. */
 const LIGHTER_FACTOR = 4;
+/** A caller competes for the node for this long after the start of its call. */
+const COMPETES_MS = 20;
 
 export interface Overrun {
   readonly source: unknown;
@@ -20,6 +22,8 @@ export interface Overrun {
 /**
  * Finds the long pieces of work for which a lighter caller has had to wait. All others have harmed no caller: the node
  * was idle, or equally heavy sources have shared its time.
+ *
+ * An endless series of short pieces also slows the others down. So those count while another caller competes.
  */
 export class Overruns {
   /** Receives each such overrun once. */
@@ -30,14 +34,20 @@ export class Overruns {
   #unreported: Overrun | undefined;
   /** The start of the first slice after that overrun. */
   #resumedMs = Infinity;
+  #lastCaller: unknown;
+  #lastCallMs = -Infinity;
+  /** The last call of any caller but {@link #lastCaller}. */
+  #otherCallMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  recordWork(source: unknown, kind: Overrun['kind'], durationMs: number): void {
+  recordWork(source: unknown, kind: Overrun['kind'], durationMs: number, endMs: number): void {
+    const competitorMs = source === this.#lastCaller ? this.#otherCallMs : this.#lastCallMs;
+    if (endMs - durationMs - competitorMs <= COMPETES_MS)
+      this.onWaitedFor?.({ source, kind, excessMs: Math.min(durationMs, OVERRUN_MS), endMs });
     if (durationMs <= OVERRUN_MS) return;
-    const endMs = this.#clock.monotonicMs();
     this.#unreported = { source, kind, excessMs: durationMs - OVERRUN_MS, endMs };
     this.#resumedMs = Infinity;
     this.#recent.push(this.#unreported);
@@ -50,9 +60,12 @@ export class Overruns {
 
   /** Must be called when a call starts. @param caller Its source, if that is known. */
   recordCall(caller?: unknown): void {
+    if (caller !== this.#lastCaller) this.#otherCallMs = this.#lastCallMs;
+    this.#lastCaller = caller;
+    this.#lastCallMs = this.#clock.monotonicMs();
     const overrun = this.#unreported;
     if (!overrun) return;
-    const hasWaited = this.#clock.monotonicMs() - this.#resumedMs <= WAITED_WITHIN_MS;
+    const hasWaited = this.#lastCallMs - this.#resumedMs <= WAITED_WITHIN_MS;
     const isAsHeavy = ({ excessMs, source }: Overrun): boolean =>
       source === caller && excessMs * LIGHTER_FACTOR >= overrun.excessMs;
     if (hasWaited && this.#recent.some(isAsHeavy)) return;

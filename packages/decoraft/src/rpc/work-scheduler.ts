@@ -166,7 +166,7 @@ export class WorkScheduler {
       const durationMs = this.#clock.monotonicMs() - startMs;
       this.#isInRequest = false;
       this.#requestedMs += durationMs;
-      this.overruns.recordWork(source, undefined, durationMs);
+      this.overruns.recordWork(source, undefined, durationMs, startMs + durationMs);
     }
   }
 
@@ -299,7 +299,7 @@ export class WorkScheduler {
     const kind = this.#kind;
     if (kind === undefined) return;
     const source = this.#source;
-    this.overruns.recordWork(source, kind, durationMs - this.#requestedMs);
+    this.overruns.recordWork(source, kind, durationMs - this.#requestedMs, nowMs);
     if (this.#isFromQueue) this.#endQueuedWork(durationMs, nowMs);
     else this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
     if (nowMs - this.#forgottenAtMs < LANE_MEMORY_MS) return;

@@ -143,6 +143,16 @@ it('the requests of a user wait for its quota of work on all its connections, wh
   await Promise.all(calls);
 });
 
+it('short requests only use up the quota of work while another caller competes', async () => {
+  const { dial, server } = await serve({ quotas: { workMs: 1 } });
+  const [ada, bob] = [await dial('ada'), await dial('bob')];
+  for (let left = 20; left > 0; left--) await ada('work', 'ada', 8);
+  expect(server.getAccount(ADA)!.getDelayMs()).toBe(0);
+  await bob('work', 'bob', 0);
+  await ada('work', 'ada', 8);
+  expect(server.getAccount(ADA)!.getDelayMs()).toBeGreaterThan(0);
+});
+
 it('refused requests use up the quota of work', async () => {
   const { dial, server } = await serve({ quotas: { workMs: 1 } });
   const call = await dial('ada');
