@@ -3,15 +3,17 @@ import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
 export type Kind = 'cells' | 'others';
 
 export type Step =
-  | { kind: 'add' | 'toggle' | 'row' | 'later'; number: number }
-  | { kind: 'throw' | 'destroy' | 'freeze' }
+  | { kind: 'add' | 'toggle' | 'row' | 'delete' | 'name' | 'count' | 'later'; number: number }
+  | { kind: 'throw' | 'destroy' | 'freeze' | 'clear' }
   | { kind: 'read'; machine: Kind; key: string }
   | { kind: 'call'; machine: Kind; key: string; steps: Step[]; catches: boolean };
 
 export interface Contents {
   sum: number;
   flags: number[];
-  rows: number;
+  name: number;
+  /** The keys, in the order of their values. */
+  rows: number[];
 }
 
 /** Runs random programs. */
@@ -19,7 +21,17 @@ export class Cell extends StateMachine {
   protected sum = 0;
   private flags = new Set<number>();
   private frozen: number[] = [];
-  private rows = table<number, number>();
+  private name = 0;
+  private rows = table<number, number, 'value' | 'parity'>({
+    indexes: {
+      value: { key: (value) => value, unique: true },
+      parity: { key: (value) => value % 2, countPrefix: 1 },
+    },
+  });
+
+  @index({ unique: true }) byName(): { key: number } | undefined {
+    return this.name === 0 ? undefined : { key: this.name };
+  }
 
   @index({ countPrefix: 1 }) byFlag(): { keys: number[] } {
     return { keys: [...this.flags] };
@@ -34,7 +46,8 @@ export class Cell extends StateMachine {
   }
 
   @qry contents(): Contents {
-    return { sum: this.sum, flags: [...this.flags], rows: this.rows.size };
+    const rows = this.rows.index('value').range({ limit: this.rows.size + 1 });
+    return { sum: this.sum, flags: [...this.flags], name: this.name, rows: rows.map(({ key }) => key) };
   }
 
   private take(step: Step): void {
@@ -47,6 +60,18 @@ export class Cell extends StateMachine {
         return;
       case 'row':
         return this.rows.set(step.number, this.sum);
+      case 'delete':
+        return void this.rows.delete(step.number);
+      case 'clear':
+        return this.rows.clear();
+      case 'name':
+        this.name = step.number;
+        return;
+      case 'count':
+        this.sum += this.rows.index('parity').count([step.number % 2]);
+        this.sum += ref(Cell, 'cells').byFlag.count(step.number);
+        this.sum += ref(Cell, 'cells').byName({ min: step.number, limit: 2 }).items.at(-1)?.key ?? 0;
+        return;
       case 'later':
         return void this.schedule(1e9, 'run', []);
       case 'throw':

@@ -12,12 +12,14 @@ import { entities } from 'decoraft/server';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';
-import type { Contents, Kind, Step } from './cell.machine.js';
+import type { Kind, Step } from './cell.machine.js';
+import { Model } from './cell-model.js';
 import { Cell } from './generated/operations.js';
 import { createReplica, SharedLog, toCall } from './support.js';
 
 const KINDS: readonly Kind[] = ['cells', 'others'];
 const KEYS = ['a', 'b', 'c', 'd', 'e'];
+const STEPS_WITH_NUMBERS = ['add', 'toggle', 'row', 'row', 'delete', 'name', 'count', 'later'] as const;
 const PROGRAMS_PER_SEED = 60;
 
 const address = { machine: fc.constantFrom(...KINDS, 'cells'), key: fc.constantFrom(...KEYS) };
@@ -25,10 +27,10 @@ const address = { machine: fc.constantFrom(...KINDS, 'cells'), key: fc.constantF
 function drawSteps(depth: number): fc.Arbitrary<Step[]> {
   const choices: fc.WeightedArbitrary<Step>[] = [
     {
-      weight: 24,
-      arbitrary: fc.record({ kind: fc.constantFrom('add', 'toggle', 'row', 'later'), number: fc.nat(5) }),
+      weight: 32,
+      arbitrary: fc.record({ kind: fc.constantFrom(...STEPS_WITH_NUMBERS), number: fc.nat(5) }),
     },
-    { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('throw', 'destroy', 'freeze') }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('throw', 'destroy', 'freeze', 'clear') }) },
     { weight: 4, arbitrary: fc.record({ kind: fc.constant('read'), ...address }) },
   ];
   if (depth > 0) {
@@ -41,53 +43,6 @@ function drawSteps(depth: number): fc.Arbitrary<Step[]> {
     choices.push({ weight: 12, arbitrary: fc.record(call) });
   }
   return fc.array(fc.oneof(...choices), { minLength: 1, maxLength: 4 });
-}
-
-interface ModelCell {
-  sum: number;
-  flags: Set<number>;
-  rows: Set<number>;
-  isDestroyed?: true;
-}
-
-/** Runs each program on a copy of everything. */
-class Model {
-  cells = new Map<string, ModelCell>();
-
-  run(name: string, steps: readonly Step[]): number | 'fails' {
-    const before = structuredClone(this.cells);
-    try {
-      const sum = this.#run(name, steps, []);
-      for (const [each, { isDestroyed }] of this.cells) if (isDestroyed) this.cells.delete(each);
-      return sum;
-    } catch {
-      this.cells = before;
-      return 'fails';
-    }
-  }
-
-  read(name: string): Contents {
-    const { flags = [], rows = new Set(), sum = 0 } = this.cells.get(name) ?? {};
-    return { sum, flags: [...flags], rows: rows.size };
-  }
-
-  #run(name: string, steps: readonly Step[], running: readonly string[]): number {
-    const cell = this.cells.get(name) ?? { sum: 0, flags: new Set(), rows: new Set() };
-    if (running.includes(name) || cell.isDestroyed) throw new Error('refused');
-    this.cells.set(name, cell);
-    for (const step of steps) {
-      if (step.kind === 'add') cell.sum += step.number;
-      if (step.kind === 'toggle' && !cell.flags.delete(step.number)) cell.flags.add(step.number);
-      if (step.kind === 'row') cell.rows.add(step.number);
-      if (step.kind === 'throw') throw new Error('thrown');
-      if (step.kind === 'destroy') cell.isDestroyed = true;
-      if (step.kind === 'read') cell.sum += this.read(`${step.machine}/${step.key}`).flags.length;
-      if (step.kind !== 'call') continue;
-      const sum = this.#run(`${step.machine}/${step.key}`, step.steps, [...running, name]);
-      cell.sum += sum % 7;
-    }
-    return cell.sum;
-  }
 }
 
 const context = createContext();
@@ -134,6 +89,7 @@ function createCells(cacheBytes?: number, options = {}): Replica {
 
 it('random nested programs match a model on all replicas', { tags: 'sampled' }, () => {
   let stopCount = 0;
+  const failures = new Set<string>();
   for (const seed of seeds(20)) {
     const nondeterminism: unknown[] = [];
     const plain = createCells();
@@ -170,6 +126,8 @@ it('random nested programs match a model on all replicas', { tags: 'sampled' }, 
       expect(log.query(`${machine}.byFlag`, { prefix: 1, limit: 1, count: true })).toMatchObject({ count });
     }
     expect(nondeterminism).toEqual([]);
+    for (const failure of model.failures) failures.add(failure);
   }
+  expect([...failures].toSorted()).toEqual(['duplicate name', 'duplicate value', 'refused', 'thrown']);
   expect(stopCount).toBeGreaterThan(PROGRAMS_PER_SEED / 2);
 });

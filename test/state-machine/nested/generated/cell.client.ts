@@ -13,6 +13,8 @@ export class CellClient extends MachineClient {
 
   /** Only a type: call these on the result of `entities()`. */
   static readonly indexes?: {
+    /** @see {@link Cell.byName} */
+    readonly byName: IndexQuery<{ key: number } | undefined>;
     /** @see {@link Cell.byFlag} */
     readonly byFlag: IndexQuery<{ keys: number[] }>;
   };

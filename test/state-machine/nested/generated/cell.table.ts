@@ -4,6 +4,10 @@
 /** The operations of `Cell` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Cell
+qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
 qry byFlag($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
   number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
@@ -11,9 +15,9 @@ qry byFlag($range: { count?: boolean; prefix?: string | number | boolean | (stri
   next?: string; isIncomplete?: true }
 cmd run(steps: Step[], isEndless?: boolean): number
 qry contents(): Contents
-type Contents = { sum: number; flags: number[]; rows: number }
+type Contents = { sum: number; flags: number[]; name: number; rows: number[] }
 type Kind = "cells" | "others"
-type Step = { kind: "add" | "toggle" | "row" | "later"; number: number } | { kind: "throw" | "destroy" |
-  "freeze" } | { kind: "read"; machine: Kind; key: string } | { kind: "call"; machine: Kind; key: string;
-  steps: Step[]; catches: boolean }
+type Step = { kind: "add" | "toggle" | "row" | "delete" | "name" | "count" | "later"; number: number } |
+  { kind: "throw" | "destroy" | "freeze" | "clear" } | { kind: "read"; machine: Kind; key: string } |
+  { kind: "call"; machine: Kind; key: string; steps: Step[]; catches: boolean }
 `;
