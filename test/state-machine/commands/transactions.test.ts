@@ -14,8 +14,8 @@ import { defineOperations } from 'decoraft/generated/server';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { getFields } from '../../../packages/decoraft/src/state-machine/state/machine-state.js';
-import { weighState } from '../../../packages/decoraft/src/state-machine/state/memory.js';
+import { getFields } from '../../../packages/decoraft/src/state-machine/fields/machine-state.js';
+import { weighState } from '../../../packages/decoraft/src/state-machine/fields/memory.js';
 import { seeds } from '../../support/seeds.js';
 import { NEVER, Plain, Reference, STEPS } from './transactions/machines.js';
 

@@ -18,8 +18,8 @@ import {
   StateMachine,
   sub,
 } from '../../src/state-machine/index.js';
-import { decodeState } from '../../src/state-machine/state/decoder.js';
-import { encodeState } from '../../src/state-machine/state/encoder.js';
+import { decodeState } from '../../src/state-machine/fields/decoder.js';
+import { encodeState } from '../../src/state-machine/fields/encoder.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
 

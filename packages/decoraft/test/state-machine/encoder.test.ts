@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import { concatBytes, DecoraftError, hash128 } from '../../src/base/index.js';
-import { decodeState } from '../../src/state-machine/state/decoder.js';
-import { encodeState, StateEncoder } from '../../src/state-machine/state/encoder.js';
+import { decodeState } from '../../src/state-machine/fields/decoder.js';
+import { encodeState, StateEncoder } from '../../src/state-machine/fields/encoder.js';
 import { graph, isSameGraph } from './graphs.js';
 
 const encode = (state: unknown): Uint8Array => encodeState(state, 'things');

@@ -10,8 +10,8 @@ import {
   sub,
 } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
-import { encodeState } from '../../src/state-machine/state/encoder.js';
-import { decodeMachineState } from '../../src/state-machine/state/machine-state.js';
+import { encodeState } from '../../src/state-machine/fields/encoder.js';
+import { decodeMachineState } from '../../src/state-machine/fields/machine-state.js';
 
 type MachineClass = new () => StateMachine;
 

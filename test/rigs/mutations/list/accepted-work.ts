@@ -52,7 +52,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: single machines are not charged',
     test: 'test/rpc/security/ledger.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
+    file: 'packages/decoraft/src/state-machine/transaction/transaction.ts',
     find: 'this.#meter?.commit(first.command);',
     replace: '',
   },
@@ -110,14 +110,14 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'the state takes a value that no later stage can encode',
     focus: 'values',
-    file: `${MACHINE}/state/undo-log.ts`,
+    file: `${MACHINE}/fields/undo-log.ts`,
     find: 'if (this.#intake.fault !== undefined) this.abort();',
     replace: '',
   },
   {
     name: 'new entities share their initial values',
     focus: 'values',
-    file: `${MACHINE}/features/entities/entity.ts`,
+    file: `${MACHINE}/store/entities/entity.ts`,
     find: 'else copyFields(instance, machine.name);',
     replace: '',
   },

@@ -79,7 +79,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a catch takes a fault for an entity that cannot wake',
-    file: `${STATE_MACHINE}/features/entities/entity-store.ts`,
+    file: `${STATE_MACHINE}/store/entities/entity-store.ts`,
     find: 'rethrowFault();\n      this.#markFailed(',
     replace: 'this.#markFailed(',
     test,

@@ -83,7 +83,7 @@ export const ERASURES: readonly Mutation[] = [
   {
     name: 'erasure: a message of a shared entity leaves its receiver private',
     test: OWNERS,
-    file: `${SOURCES}/state-machine/features/entities/meter.ts`,
+    file: `${SOURCES}/state-machine/store/entities/meter.ts`,
     find: 'return isOwnData ?',
     replace: 'return true ?',
   },

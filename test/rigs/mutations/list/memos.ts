@@ -1,6 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const REPLICA = 'packages/decoraft/src/state-machine/replica';
+const TRANSACTION = 'packages/decoraft/src/state-machine/transaction';
 const CLOCK = 'test/state-machine/nested/live-clock.slow.test.ts';
 const PARTS = 'test/state-machine/nested/remembered-parts.test.ts';
 const RANDOM = 'test/state-machine/nested/live.random.slow.test.ts';
@@ -75,21 +76,21 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo from within a rule serves a query',
     test: PARTS,
-    file: `${REPLICA}/calls/nested-requests.ts`,
+    file: `${TRANSACTION}/nested-requests.ts`,
     find: '${action} ${isInRule} ',
     replace: '${action} ',
   },
   {
     name: 'a memo from within a rule runs again with checks',
     test: PARTS,
-    file: `${REPLICA}/calls/nested-calls.ts`,
+    file: `${TRANSACTION}/nested-calls.ts`,
     find: 'this.#frame = { ...outer, isInRule };',
     replace: '',
   },
   {
     name: 'a memo admits to each prefix of a nested index',
     test: RANDOM,
-    file: `${REPLICA}/calls/nested-requests.ts`,
+    file: `${TRANSACTION}/nested-requests.ts`,
     find: '`=${key}` : `:${args}`',
     replace: "`=${key}` : kind === 'check' ? '' : `:${args}`",
   },
@@ -160,7 +161,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo shares its value with the code of the user',
     test: SHARING,
-    file: `${REPLICA}/calls/nested-calls.ts`,
+    file: `${TRANSACTION}/nested-calls.ts`,
     find: 'return copyAgain(codec, live.run.use(',
     replace: 'return (live.run.use(',
   },
@@ -223,7 +224,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: "a memo keeps the effect of another caller's limit",
     test: PARTS,
-    file: `${REPLICA}/calls/nested-calls.ts`,
+    file: `${TRANSACTION}/nested-calls.ts`,
     find: 'if (run) run.hasReachedLimit = true;',
     replace: '',
     also: {

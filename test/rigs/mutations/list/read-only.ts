@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
-const RUN = 'packages/decoraft/src/state-machine/state/read-only/read-only-run.ts';
-const VIEWS = 'packages/decoraft/src/state-machine/state/read-only/views.ts';
+const RUN = 'packages/decoraft/src/state-machine/fields/read-only/read-only-run.ts';
+const VIEWS = 'packages/decoraft/src/state-machine/fields/read-only/views.ts';
 const READS = 'test/state-machine/read-only/reads.test.ts';
 const WRITES = 'test/state-machine/read-only/writes.slow.test.ts';
 

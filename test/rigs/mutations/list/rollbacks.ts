@@ -46,14 +46,14 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'a class that is left over calls into another release',
     test: APPLICATION,
-    file: `${SOURCE}/replica/calls/receivers.ts`,
+    file: `${SOURCE}/transaction/receivers.ts`,
     find: 'assertSameRelease(origin.machine, receiver);',
     replace: '',
   },
   {
     name: 'idle entities keep an old release in the heap',
     test: 'test/project/unloading.slow.test.ts',
-    file: `${SOURCE}/features/entities/entity-instances.ts`,
+    file: `${SOURCE}/store/entities/entity-instances.ts`,
     find: 'store.evictReplaced(limit)',
     replace: 'store.evictReplaced(0 * limit)',
   },

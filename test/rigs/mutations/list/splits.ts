@@ -9,7 +9,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/split.test.ts',
     point: 'C39',
     focus: 'splits',
-    file: 'packages/decoraft/src/state-machine/features/entities/entity-store.ts',
+    file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
     find: '    this.#options.ownership.noteChange(this.machine.id, key);\n',
     replace: '',
   },

@@ -1,12 +1,12 @@
 import type { Mutation } from '../mutation.js';
 
 const FEATURES = 'packages/decoraft/src/state-machine/features';
-const FOLDER = 'packages/decoraft/src/state-machine/replica/tables';
+const FOLDER = 'packages/decoraft/src/state-machine/store/tables';
 
 export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
-    file: 'packages/decoraft/src/state-machine/replica/calls/attempt.ts',
+    file: 'packages/decoraft/src/state-machine/transaction/attempt.ts',
     find: 'const tables = group.tables.open(participant.machine, obstacles, totals);',
     replace:
       'const tables = (obstacles.tables ??= group.tables.open(participant.machine, obstacles, totals));',
@@ -21,7 +21,7 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: the sweep of entities loses the rows of a migrated Map',
-    file: `${FEATURES}/entities/entity-store.ts`,
+    file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
     find: 'tables?.commit();',
     replace: 'void tables;',
     test: 'test/state-machine/tables/upgrades.test.ts',
@@ -91,7 +91,7 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: rows count towards no quota',
-    file: 'packages/decoraft/src/state-machine/features/entities/meter.ts',
+    file: 'packages/decoraft/src/state-machine/store/entities/meter.ts',
     find: 'weighEntries(entity.key, entries) + (tables?.bytes ?? 0);',
     replace: 'weighEntries(entity.key, entries);',
     test: 'test/state-machine/tables/tables.test.ts',
@@ -175,14 +175,14 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'cache: readers share a date',
-    file: 'packages/decoraft/src/state-machine/state/template.ts',
+    file: 'packages/decoraft/src/state-machine/fields/template.ts',
     find: 'new Date(template.getTime())',
     replace: 'template',
     test: 'test/state-machine/tables/cache.test.ts',
   },
   {
     name: 'cache: a copy separates a shared object',
-    file: 'packages/decoraft/src/state-machine/state/template.ts',
+    file: 'packages/decoraft/src/state-machine/fields/template.ts',
     find: 'seen.has(value) ||',
     replace: '',
     test: 'test/state-machine/tables/cache.test.ts',

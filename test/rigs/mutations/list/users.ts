@@ -233,7 +233,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a rule of access does not see commands',
     test,
-    file: 'packages/decoraft/src/state-machine/replica/calls/transaction.ts',
+    file: 'packages/decoraft/src/state-machine/transaction/transaction.ts',
     find: "(cause === 'client') guard",
     replace: "(cause === 'session-end') guard",
   },

@@ -16,7 +16,7 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'verification: the digest lacks the stored values',
-    file: 'packages/decoraft/src/state-machine/replica/calls/protect-fields.ts',
+    file: 'packages/decoraft/src/state-machine/transaction/protect-fields.ts',
     find: 'log.addWritesTo(digest)',
     replace: 'return',
     test: 'test/host/verification/digest.test.ts',
@@ -142,14 +142,14 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'healing: a command that reads its own write counts as damaged',
-    file: `${SOURCES}/state-machine/state/read-trace.ts`,
+    file: `${SOURCES}/state-machine/fields/read-trace.ts`,
     find: 'this.#written.push(value);',
     replace: '',
     test: 'test/host/verification/digest.test.ts',
   },
   {
     name: 'healing: a constructor that differs counts as damage',
-    file: `${SOURCES}/state-machine/replica/calls/attempt.ts`,
+    file: `${SOURCES}/state-machine/transaction/attempt.ts`,
     find: ' || participant.hasNewFields',
     replace: '',
     test: 'test/host/verification/digest.test.ts',

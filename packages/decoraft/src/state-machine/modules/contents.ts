@@ -1,7 +1,7 @@
 /** Looks into a top-level value, without running any of its code. */
 import { getBytes, isObject } from '../../base/index.js';
 import { StateMachine } from '../api/machine.js';
-import { freezeConstant, isReference } from '../state/object-graph.js';
+import { freezeConstant, isReference } from '../fields/object-graph.js';
 
 export interface Contents {
   /** All keys and values that it reaches through data. A change of the data changes this list. */

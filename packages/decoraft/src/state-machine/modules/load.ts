@@ -1,7 +1,7 @@
 import { callGuard, DecoraftError } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { setRealm } from '../realm/realm.js';
-import { type ModuleCode, runModule } from '../state/source-lines.js';
+import { type ModuleCode, runModule } from '../fields/source-lines.js';
 import { freezeContents, isMachineClass, readContents } from './contents.js';
 import { ModuleApi } from './module-api.js';
 import { Program } from './program.js';

@@ -59,7 +59,7 @@ export function createGlobals(changes: GlobalChanges): Globals {
     crypto,
     performance,
     process: divertChanges(overlay(globalThis.process ?? {}, processMembers), 'process', changes),
-    // A library may keep this function while it loads, and call it with proxies: see `state/structured-clone.ts`.
+    // A library may keep this function while it loads, and call it with proxies: see `fields/structured-clone.ts`.
     structuredClone: (...args: Parameters<typeof structuredClone>) => structuredClone(...args),
     globalThis: global,
     global,

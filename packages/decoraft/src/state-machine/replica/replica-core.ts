@@ -26,17 +26,17 @@ import {
 } from '../../protocol/index.js';
 import { type CacheBudget, GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
-import type { BugListener } from '../state/bugs.js';
-import { StateDecoder } from '../state/decoder.js';
-import type { YieldToEventLoop } from '../state/machine-state.js';
-import { PIECE_BYTES } from '../state/state-source.js';
+import type { BugListener } from '../fields/bugs.js';
+import { StateDecoder } from '../fields/decoder.js';
+import type { YieldToEventLoop } from '../fields/machine-state.js';
+import { PIECE_BYTES } from '../fields/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
 import { CallDigest } from './execution/call-digest.js';
 import { LiveResults, type WatchedResult } from './live/live-results.js';
-import { MachineDispatcher } from './calls/machine-dispatcher.js';
+import { MachineDispatcher } from './registry/machine-dispatcher.js';
 import { copyMachine } from './machines/registration.js';
 import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
-import { Receivers } from './calls/receivers.js';
+import { Receivers } from '../transaction/receivers.js';
 import { QueryRunner } from './calls/run-query.js';
 import { UserCalls } from './execution/user-calls.js';
 import {
@@ -49,7 +49,7 @@ import {
   WITHDRAWN_OUTCOME,
 } from './common/entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
-import { assertNeedsNoKeys, EntityIndexes } from './indexes/entity-indexes.js';
+import { assertNeedsNoKeys, EntityIndexes } from '../store/indexes/entity-indexes.js';
 import type { Instances } from './registry/instances.js';
 import { MachineRegistry } from './registry/machine-registry.js';
 import { PinnedCode } from './registry/pinned-code.js';
@@ -70,7 +70,7 @@ import { MachineViews } from './execution/machine-views.js';
 import { ReplicaView } from './snapshot/replica-view.js';
 import { type ChunksBySection, decodeSections, type Section, type SectionData } from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
-import { TableStores } from './tables/table-stores.js';
+import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
 import type { Semantics } from '../semantics/versions.js';
 

@@ -19,14 +19,14 @@ import {
   type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
 import type { GroupRows } from '../../rows/index.js';
-import { digestFields, hashValue } from '../state/value-digest.js';
+import { digestFields, hashValue } from '../fields/value-digest.js';
 import type { LiveResults } from './live/live-results.js';
 import { CallFailed, type UserCalls } from './execution/user-calls.js';
 import { type ApplyEffects, type MigrationFailed, SUSPENDED } from './common/entry-result.js';
 import type { Subscriptions } from './events/subscriptions.js';
 import type { PausableWork } from './common/pausable.js';
 import type { Features } from './registry/seams.js';
-import type { TableStores } from './tables/table-stores.js';
+import type { TableStores } from '../store/tables/table-stores.js';
 import type { MachineRegistry } from './registry/machine-registry.js';
 import {
   type ActivatedOperations,
@@ -39,7 +39,7 @@ import {
 import type { RegisteredMachine } from './machines/registration.js';
 import { ReleaseHistory, toDeployedRelease } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
-import { decodeMachineState } from '../state/machine-state.js';
+import { decodeMachineState } from '../fields/machine-state.js';
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;

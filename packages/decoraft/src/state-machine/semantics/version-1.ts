@@ -140,7 +140,7 @@ export const VERSION_1 = {
     messagesAboveQuota: 16,
   },
 
-  /** See `features/entities/meter.ts`. */
+  /** See `store/entities/meter.ts`. */
   entityMeters: {
     /** The allowance of any command. */
     commandBytes: 384,

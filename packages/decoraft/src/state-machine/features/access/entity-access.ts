@@ -22,7 +22,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { AccessRequest, Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
 import { assertAccessDeclared, getAccess } from './declaration.js';
-import type { Root } from '../../replica/calls/nested-calls.js';
+import type { Root } from '../../transaction/nested-calls.js';
 import { admitsEverybody, findRefusal } from './verdict.js';
 
 type Method = Pick<Operation, 'kind' | 'name'>;

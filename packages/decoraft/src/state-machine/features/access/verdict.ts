@@ -17,10 +17,10 @@ import {
 import { findIndexPartition, isBuilding, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
-import type { FindObserver } from '../../replica/calls/machine-dispatcher.js';
+import type { FindObserver } from '../../replica/registry/machine-dispatcher.js';
 import type { AccessRequest, RuleRunner } from '../../replica/registry/seams.js';
-import { reportBug } from '../../state/bugs.js';
-import { WriteRefused } from '../../state/read-only/read-only-run.js';
+import { reportBug } from '../../fields/bugs.js';
+import { WriteRefused } from '../../fields/read-only/read-only-run.js';
 import { getAccess } from './declaration.js';
 
 export interface Refusal {

@@ -1,6 +1,6 @@
 import { concatBytes } from '../../../base/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { openMachineState } from '../../state/machine-state.js';
+import { openMachineState } from '../../fields/machine-state.js';
 
 /** After a comparison, a method skips one call per 16 KiB of state, so none for a smaller state. */
 const BYTES_PER_SKIP = 16 * 1024;

@@ -14,13 +14,13 @@ import { event, isEvent } from '../../api/event.js';
 import { setKey, StateMachine, type ValueCodec } from '../../api/machine.js';
 import { bindEvents } from '../../replica/calls/run-command.js';
 import type { RunningCommand, Trace } from '../../replica/execution/running-command.js';
-import { memoizeOutcome } from '../../replica/calls/protect-fields.js';
+import { memoizeOutcome } from '../../transaction/protect-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CommandVerifier, VerifiedTransaction } from '../../replica/registry/seams.js';
-import { describeSegment, type PathSegment } from '../../state/format.js';
-import { adoptState, isState, resetMachineState } from '../../state/machine-state.js';
-import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
-import { getTable, hideTables } from '../../state/table-fields.js';
+import { describeSegment, type PathSegment } from '../../fields/format.js';
+import { adoptState, isState, resetMachineState } from '../../fields/machine-state.js';
+import { getClassSources, hasPrivateMethods } from '../../fields/private-fields.js';
+import { getTable, hideTables } from '../../fields/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 import { instantiate } from '../../realm/realm.js';
 

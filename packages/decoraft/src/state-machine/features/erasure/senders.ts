@@ -1,6 +1,6 @@
 /** The IDs of the users whose signals wait in a run. */
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
+import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
 import type { RunRecord } from '../workflows/run.js';
 
 export function listSenders(run: RunRecord | undefined): readonly string[] {

@@ -13,7 +13,7 @@ import {
 import type { EventSnapshot } from '../../replica/events/topic.js';
 import { assertUncorrupted, type Section } from '../../replica/common/sections.js';
 import { readAscending, writeList } from '../../replica/snapshot/replica-snapshot.js';
-import { PIECE_BYTES } from '../../state/state-source.js';
+import { PIECE_BYTES } from '../../fields/state-source.js';
 import { NamedTopic } from './named-topic.js';
 
 /** @param replace Installs the topics of a snapshot. */

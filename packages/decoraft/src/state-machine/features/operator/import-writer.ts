@@ -14,9 +14,9 @@ import { getRunning, type ValueCodec } from '../../api/machine.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Timer, TimerStore } from '../../replica/timers/timers.js';
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
-import { copyGraph } from '../../state/object-graph.js';
+import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
+import { copyGraph } from '../../fields/object-graph.js';
 import { readTimerCall } from './imported-data.js';
 
 type Fields = ImportedFields['fields'];

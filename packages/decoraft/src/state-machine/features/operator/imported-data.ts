@@ -17,8 +17,8 @@ import {
 } from '../../../protocol/index.js';
 import { hashUtf8 } from '../../../rows/index.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
+import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
 
 /** Leaves room for the later timers of the instance. */
 export const MAX_TIMER_ID = 2 ** 52;

@@ -21,8 +21,8 @@ import {
 import type { AnyTable } from '../../api/table.js';
 import { toRejection } from '../../replica/registry/operation.js';
 import type { Semantics } from '../../semantics/versions.js';
-import { UniqueViolation } from '../../state/index-keys.js';
-import { getTable } from '../../state/table-fields.js';
+import { UniqueViolation } from '../../fields/index-keys.js';
+import { getTable } from '../../fields/table-fields.js';
 
 /** A property of an object, an element of an array, or an entry of a Map. */
 interface Place {

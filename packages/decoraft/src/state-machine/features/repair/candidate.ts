@@ -33,7 +33,7 @@ import { getDefinition } from '../../replica/machines/definition.js';
 import { getApplication } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Address } from '../../replica/common/delivery.js';
-import type { EntityTimer } from '../entities/record.js';
+import type { EntityTimer } from '../../store/entities/record.js';
 import { findChangedFields, findRemedy, type Remedy } from './difference.js';
 import {
   type EntityReplica,

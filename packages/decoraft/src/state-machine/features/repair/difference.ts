@@ -8,9 +8,9 @@ import {
 } from '../../../protocol/index.js';
 import { listFields } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
-import { encodeRecord, type EntityHeader } from '../entities/record.js';
+import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
+import { encodeRecord, type EntityHeader } from '../../store/entities/record.js';
 import {
   type EntityReplica,
   hashEntity,

@@ -35,10 +35,15 @@ import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import { NO_ENTRIES, type PendingEntries } from '../../replica/common/stored-entries.js';
-import { getConstraints, getTable } from '../../state/table-fields.js';
-import { decodeState } from '../../state/decoder.js';
-import type { EntityStore } from '../entities/entity-store.js';
-import { decodeRecord, encodeRecord, type EntityHeader, type EntityRecord } from '../entities/record.js';
+import { getConstraints, getTable } from '../../fields/table-fields.js';
+import { decodeState } from '../../fields/decoder.js';
+import type { EntityStore } from '../../store/entities/entity-store.js';
+import {
+  decodeRecord,
+  encodeRecord,
+  type EntityHeader,
+  type EntityRecord,
+} from '../../store/entities/record.js';
 import { type EntityReplica, hashEntity, listStoredFields } from './image.js';
 
 /** A repair whose code has run. Nothing is stored yet. */

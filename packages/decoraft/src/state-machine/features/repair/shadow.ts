@@ -24,12 +24,12 @@ import { getApplication, toDefinition } from '../../replica/machines/machine-ver
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
 import type { Address, NewMessage } from '../../replica/common/delivery.js';
-import { Draft } from '../../replica/tables/draft.js';
-import { rewriteRows } from '../../replica/tables/rewrite.js';
-import { TableRows } from '../../replica/tables/table-rows.js';
-import { encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
-import type { EntityStore } from '../entities/entity-store.js';
-import { decodeRecord, encodeRecord, type EntityTimer } from '../entities/record.js';
+import { Draft } from '../../store/tables/draft.js';
+import { rewriteRows } from '../../store/tables/rewrite.js';
+import { TableRows } from '../../store/tables/table-rows.js';
+import { encodeMachineState, restoreMachineState } from '../../fields/machine-state.js';
+import type { EntityStore } from '../../store/entities/entity-store.js';
+import { decodeRecord, encodeRecord, type EntityTimer } from '../../store/entities/record.js';
 import {
   type EntityReplica,
   findHeader,

@@ -16,9 +16,9 @@ import {
   getKind,
   getParts,
   isReference,
-} from '../../state/object-graph.js';
-import { type UndoLog, unwrap } from '../../state/undo-log.js';
-import { getShallowBytes, weighObject } from '../../state/memory.js';
+} from '../../fields/object-graph.js';
+import { type UndoLog, unwrap } from '../../fields/undo-log.js';
+import { getShallowBytes, weighObject } from '../../fields/memory.js';
 
 /** The estimated size of any value by itself. The characters of a string and the parts of an object are added. */
 const VALUE_BYTES = 16;

@@ -20,10 +20,10 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
 import { type Holding, ShortageError } from '../../replica/common/shortage.js';
 import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
-import { getFields } from '../../state/machine-state.js';
-import { weighInSteps, weighState } from '../../state/memory.js';
-import type { UndoLog } from '../../state/undo-log.js';
-import { NO_USER } from '../entities/meter.js';
+import { getFields } from '../../fields/machine-state.js';
+import { weighInSteps, weighState } from '../../fields/memory.js';
+import type { UndoLog } from '../../fields/undo-log.js';
+import { NO_USER } from '../../store/entities/meter.js';
 import { GrowthObserver, observeWithoutLog } from './growth.js';
 import type { Semantics } from '../../semantics/versions.js';
 

@@ -25,11 +25,11 @@ import { type BoundOperation, describeCommand } from '../../replica/registry/ope
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { encodeMachineState } from '../../state/machine-state.js';
+import { encodeMachineState } from '../../fields/machine-state.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { Rehearsal } from '../../replica/calls/transaction.js';
+import type { Rehearsal } from '../../transaction/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { UndoLog } from '../../state/undo-log.js';
+import type { UndoLog } from '../../fields/undo-log.js';
 import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
 

@@ -21,7 +21,7 @@ import { DecoraftError, hash128 } from '../../../base/index.js';
 import { type ChildGroup, hasSlot, type MachineId, SEMANTICS_MACHINE } from '../../../protocol/index.js';
 import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
-import type { EntityStore } from '../entities/entity-store.js';
+import type { EntityStore } from '../../store/entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { RootState } from './root.js';

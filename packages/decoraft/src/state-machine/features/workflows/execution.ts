@@ -8,7 +8,7 @@
  */
 import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import type { StateMachine } from '../../api/machine.js';
-import { reportBug } from '../../state/bugs.js';
+import { reportBug } from '../../fields/bugs.js';
 import {
   createLimitError,
   endStep,

@@ -4,7 +4,7 @@
  * rolls the edit back.
  */
 import { hasEnded, type RunAction, type RunActionOptions } from '../../../protocol/index.js';
-import { copyGraph } from '../../state/object-graph.js';
+import { copyGraph } from '../../fields/object-graph.js';
 import { describeBug } from './execution.js';
 import { createRejection } from './journal-codec.js';
 import { endStep, isPending, type Journal, RUN_PART, type Step, type StepOutcome } from './journal.js';

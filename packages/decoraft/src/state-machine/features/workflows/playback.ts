@@ -10,7 +10,7 @@ import { bytesToKey, keyToBytes } from '../../../base/index.js';
 import { fromRunError, type StableError } from '../../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../../api/machine.js';
 import type { MachineClass } from '../../replica/machines/definition.js';
-import { unwrap } from '../../state/undo-log.js';
+import { unwrap } from '../../fields/undo-log.js';
 import { createRejection } from './journal-codec.js';
 import { createLimitError, getStep, type Journal, type RunEvent, type Step } from './journal.js';
 import { type AwaitedStep, type Completion, Replay } from './replay.js';

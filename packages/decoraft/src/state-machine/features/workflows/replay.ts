@@ -7,7 +7,7 @@
  * are due: those of a run that has failed, or those of the losers of a race.
  */
 import { hasCode, rethrowFault, RevealedSecrets } from '../../../base/index.js';
-import { findBug } from '../../state/bugs.js';
+import { findBug } from '../../fields/bugs.js';
 import type { StepLedger } from './step-ledger.js';
 import type { Continuation, Fork, Request, StepRequest, Steps, Winner } from './steps.js';
 

@@ -11,7 +11,7 @@ import type { BoundOperation } from '../../replica/registry/operation.js';
 import { AccessUndeclared, isDeliberate } from '../../replica/execution/replies.js';
 import { CallFailed } from '../../replica/execution/user-calls.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { findBug } from '../../state/bugs.js';
+import { findBug } from '../../fields/bugs.js';
 import { encodeErrorReply, HopelessStep } from './hopeless-step.js';
 import type { ServiceCall } from './journal.js';
 import type { StepReply } from './step-replies.js';

@@ -16,7 +16,7 @@ import { addNextContract, findFirstUse } from '../machines/table-changes.js';
 import type { CheckContext, Features, FirstUse } from '../registry/seams.js';
 import { checkSequence, type Sessions } from '../sessions/sessions.js';
 import { decodeCall } from '../machines/decode-call.js';
-import type { MachineDispatcher } from './machine-dispatcher.js';
+import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import { describeRule, type UserCall } from '../execution/user-calls.js';
 

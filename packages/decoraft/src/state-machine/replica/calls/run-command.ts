@@ -11,14 +11,18 @@ import type { CommandCause, DeliveryOutcome, Message } from '../common/delivery.
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';
 import { ShortageError } from '../common/shortage.js';
-import type { TableStores } from '../tables/table-stores.js';
+import type { TableStores } from '../../store/tables/table-stores.js';
 import type { LiveResults } from '../live/live-results.js';
 import type { WriteSet } from '../live/reads.js';
-import type { MachineDispatcher } from './machine-dispatcher.js';
+import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
 import { type BoundOperation, callHook, describeCommand, getMachineMember } from '../registry/operation.js';
 import type { CommandPosition } from '../common/position.js';
 import { type CommandMethod, type Invocation, RunningCommand } from '../execution/running-command.js';
-import { type NestedChangeListener, Transaction, type TransactionGroup } from './transaction.js';
+import {
+  type NestedChangeListener,
+  Transaction,
+  type TransactionGroup,
+} from '../../transaction/transaction.js';
 import { CallFailed } from '../execution/user-calls.js';
 
 /**

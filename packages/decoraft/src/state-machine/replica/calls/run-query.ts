@@ -19,14 +19,14 @@ import {
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { detachError, toErrorOutcome } from '../common/entry-result.js';
-import type { EntityIndexes } from '../indexes/entity-indexes.js';
+import type { EntityIndexes } from '../../store/indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { Features } from '../registry/seams.js';
-import type { TableStores } from '../tables/table-stores.js';
-import { NestedCalls, type NestingGroup, type Root } from './nested-calls.js';
-import type { NestedPart } from './nested-requests.js';
+import type { TableStores } from '../../store/tables/table-stores.js';
+import { NestedCalls, type NestingGroup, type Root } from '../../transaction/nested-calls.js';
+import type { NestedPart } from '../../transaction/nested-requests.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
-import type { MachineDispatcher } from './machine-dispatcher.js';
+import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, LiveRoot, WatchedResult } from '../live/live-results.js';
 import type { PartRunner } from '../live/live-run.js';
@@ -34,8 +34,8 @@ import type { Part } from '../live/memos.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import type { CommandObserver } from '../execution/running-command.js';
 import { CallFailed, type UserCall, type UserCalls } from '../execution/user-calls.js';
-import { reportBug } from '../../state/bugs.js';
-import { findLineOfWrite } from '../../state/read-only/read-only-run.js';
+import { reportBug } from '../../fields/bugs.js';
+import { findLineOfWrite } from '../../fields/read-only/read-only-run.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;

@@ -15,7 +15,7 @@ import {
   type TimestampedProposal,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import { findSharedStack } from '../../state/bugs.js';
+import { findSharedStack } from '../../fields/bugs.js';
 
 /** A change that concerns event delivery. The same on every replica. */
 export type DeliveryNotice =

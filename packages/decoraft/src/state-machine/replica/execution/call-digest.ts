@@ -9,8 +9,8 @@
  * call has done before it failed.
  */
 import { ByteReader, ByteWriter, DecoraftError, getDetail } from '../../../base/index.js';
-import { Digest } from '../../state/digest.js';
-import { ReadTrace } from '../../state/read-trace.js';
+import { Digest } from '../../fields/digest.js';
+import { ReadTrace } from '../../fields/read-trace.js';
 import type { Section } from '../common/sections.js';
 
 const NO_METHODS: readonly string[] = [];

@@ -1,7 +1,7 @@
 import type { MachineId } from '../../../protocol/index.js';
-import { openMachineState } from '../../state/machine-state.js';
-import type { WriteObserver } from '../../state/object-graph.js';
-import type { StateSource } from '../../state/state-source.js';
+import { openMachineState } from '../../fields/machine-state.js';
+import type { WriteObserver } from '../../fields/object-graph.js';
+import type { StateSource } from '../../fields/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { findShallowCollections } from '../machines/without-rollback.js';
 

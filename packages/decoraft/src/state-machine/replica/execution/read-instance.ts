@@ -1,12 +1,12 @@
-/** Creates the `this` of queries, access rules and indexes: see `state/read-only/read-only-run.ts`. */
+/** Creates the `this` of queries, access rules and indexes: see `fields/read-only/read-only-run.ts`. */
 import { type OrderedKey, runUserCode } from '../../../base/index.js';
 import { isEvent, type Notifier } from '../../api/event.js';
 import { constructOn, type StateMachine } from '../../api/machine.js';
 import { type AnyTable, TableField } from '../../api/table.js';
 import { findRealm, runPure } from '../../realm/realm.js';
-import { ALL_KEYS, type Properties } from '../../state/object-graph.js';
-import { hasPrivateMethods } from '../../state/private-fields.js';
-import { type ReadOnlyRun, runReadOnly } from '../../state/read-only/read-only-run.js';
+import { ALL_KEYS, type Properties } from '../../fields/object-graph.js';
+import { hasPrivateMethods } from '../../fields/private-fields.js';
+import { type ReadOnlyRun, runReadOnly } from '../../fields/read-only/read-only-run.js';
 import type { InstanceObserver } from '../live/reads.js';
 import { constructLike } from '../machines/definition.js';
 import type { RegisteredMachine } from '../machines/registration.js';

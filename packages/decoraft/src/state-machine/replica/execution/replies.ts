@@ -4,7 +4,7 @@ import type { StableError } from '../../../protocol/index.js';
 import { ShortageError } from '../common/shortage.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../common/entry-result.js';
-import { findBug, isEngineError } from '../../state/bugs.js';
+import { findBug, isEngineError } from '../../fields/bugs.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** @throws DecoraftError `InvalidArgument` above `maxReplyBytes`. */

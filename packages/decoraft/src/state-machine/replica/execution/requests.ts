@@ -17,7 +17,7 @@ import {
   type TimerId,
 } from '../../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
-import type { Digest } from '../../state/digest.js';
+import type { Digest } from '../../fields/digest.js';
 import { attribute, type Requester } from '../timers/attribution.js';
 import type { CommandPosition } from '../common/position.js';
 import type { Claimant, Obstacles } from './obstacles.js';

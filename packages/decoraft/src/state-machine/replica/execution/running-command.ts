@@ -4,7 +4,7 @@ import { type CommandContext, type Running, setRunning } from '../../api/machine
 import { runAsCaller } from '../../api/query-context.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { type EntityCaller, SeededSources } from '../../realm/sources.js';
-import { Digest } from '../../state/digest.js';
+import { Digest } from '../../fields/digest.js';
 import type { ApplyEffects } from '../common/entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { CodePin, MachineClass } from '../machines/definition.js';

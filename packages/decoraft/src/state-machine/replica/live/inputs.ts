@@ -1,8 +1,8 @@
 /** Finds the remembered results that have read what a command writes. */
 import type { RowKey, RowRange } from '../../../base/index.js';
 import { Intervals } from '../../../rows/index.js';
-import { ALL_KEYS, type Properties } from '../../state/object-graph.js';
-import type { UndoLog } from '../../state/undo-log.js';
+import { ALL_KEYS, type Properties } from '../../fields/object-graph.js';
+import type { UndoLog } from '../../fields/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import {
   EXISTENCE,

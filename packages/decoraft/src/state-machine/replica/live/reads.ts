@@ -10,8 +10,8 @@
  * field. Two fields may share an object, so a change within any object counts for all fields that hold objects.
  */
 import { areEqualBytes, getBytes, type RowRange } from '../../../base/index.js';
-import { ALL_KEYS, getParts, isReference, type WriteObserver } from '../../state/object-graph.js';
-import type { ReadObserver } from '../../state/read-only/views.js';
+import { ALL_KEYS, getParts, isReference, type WriteObserver } from '../../fields/object-graph.js';
+import type { ReadObserver } from '../../fields/read-only/views.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
 const MAX_READS = 10_000;

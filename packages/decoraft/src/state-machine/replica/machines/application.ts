@@ -19,7 +19,7 @@ import {
   type ReleaseManifest,
 } from '../../../protocol/index.js';
 import { loadProgram } from '../../modules/load.js';
-import type { ModuleCode } from '../../state/source-lines.js';
+import type { ModuleCode } from '../../fields/source-lines.js';
 import { type BundledClass, defineOperations, type MachineFacts, type Release } from './definition.js';
 
 /** Returns a text of `protocol/release-format.ts`. The engine only creates the string at the first call. */

@@ -17,10 +17,10 @@ import {
 } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
-import { decodeState } from '../../state/decoder.js';
-import { encodeState } from '../../state/encoder.js';
+import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
 import { findRealm, runPure } from '../../realm/realm.js';
-import { findReachable } from '../../state/object-graph.js';
+import { findReachable } from '../../fields/object-graph.js';
 import type { Application } from './application.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;

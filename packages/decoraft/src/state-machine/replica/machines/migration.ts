@@ -5,14 +5,14 @@
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode } from '../../../base/index.js';
 import { carryFields, checkFields, findFieldChanges, isPlainObject } from '../../../protocol/index.js';
 import { setKey } from '../../api/machine.js';
-import { decodeState } from '../../state/decoder.js';
-import { copyState } from '../../state/intake.js';
-import { decodeStored, encodeMachineState, type Fields, getFields } from '../../state/machine-state.js';
+import { decodeState } from '../../fields/decoder.js';
+import { copyState } from '../../fields/intake.js';
+import { decodeStored, encodeMachineState, type Fields, getFields } from '../../fields/machine-state.js';
 import { constructLike } from './definition.js';
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
-import { reportBug } from '../../state/bugs.js';
+import { reportBug } from '../../fields/bugs.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 
 /** The encoded state of a machine or entity. */

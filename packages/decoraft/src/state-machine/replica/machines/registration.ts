@@ -24,9 +24,9 @@ import {
   getStateFields,
   PendingFields,
   type NamedMachine,
-} from '../../state/machine-state.js';
-import { getPrivateFields } from '../../state/private-fields.js';
-import { hideTables, listTables } from '../../state/table-fields.js';
+} from '../../fields/machine-state.js';
+import { getPrivateFields } from '../../fields/private-fields.js';
+import { hideTables, listTables } from '../../fields/table-fields.js';
 import type { TimerStore } from '../timers/timers.js';
 import { getArguments, getOperations } from './definition.js';
 import { hasPrivateIndexes, runsWithoutRollback } from './without-rollback.js';

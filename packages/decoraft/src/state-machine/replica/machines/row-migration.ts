@@ -3,9 +3,9 @@ import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.j
 import { checkFields, type Migration, TABLE_ROWS } from '../../../protocol/index.js';
 import { encodeKey } from '../../../rows/index.js';
 import type { StateMachine } from '../../api/machine.js';
-import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../state/table-fields.js';
+import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../fields/table-fields.js';
 import type { RegisteredMachine } from './registration.js';
-import { reportBug } from '../../state/bugs.js';
+import { reportBug } from '../../fields/bugs.js';
 import { findRealm } from '../../realm/realm.js';
 
 /** A migration with its classes. */

@@ -14,8 +14,8 @@
 import { DecoraftError, withoutTimeLimit } from '../../../base/index.js';
 import { BUNDLE_PART, type Code, type MachineId, type OperationTable } from '../../../protocol/index.js';
 import { findRealm } from '../../realm/realm.js';
-import { resetMachineState, restoreMachineState } from '../../state/machine-state.js';
-import { initialRows } from '../../state/table-fields.js';
+import { resetMachineState, restoreMachineState } from '../../fields/machine-state.js';
+import { initialRows } from '../../fields/table-fields.js';
 import {
   type BundledClass,
   type ClassDefinition,

@@ -15,7 +15,7 @@ import { tally, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 import type { GroupLedger } from './group-ledger.js';
 import type { Features } from '../registry/seams.js';
-import type { TableStores } from '../tables/table-stores.js';
+import type { TableStores } from '../../store/tables/table-stores.js';
 import type { Timers } from '../timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
 

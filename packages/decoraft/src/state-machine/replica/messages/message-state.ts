@@ -4,7 +4,7 @@
  */
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
-import { PIECE_BYTES } from '../../state/state-source.js';
+import { PIECE_BYTES } from '../../fields/state-source.js';
 import type { Need } from '../common/shortage.js';
 import { assertUncorrupted, type SectionData } from '../common/sections.js';
 import { type Backlog, countCall } from '../common/delivery.js';

@@ -1,7 +1,7 @@
 import { declaresSecret, findFieldType } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
-import { isState } from '../../state/machine-state.js';
-import { getTable } from '../../state/table-fields.js';
+import { isState } from '../../fields/machine-state.js';
+import { getTable } from '../../fields/table-fields.js';
 import type { OpenTables, TableOpener } from '../execution/open-tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import type { RegisteredMachine } from '../machines/registration.js';

@@ -1,5 +1,5 @@
-import type { UndoLog } from '../../state/undo-log.js';
-import type { StateDecoder } from '../../state/decoder.js';
+import type { UndoLog } from '../../fields/undo-log.js';
+import type { StateDecoder } from '../../fields/decoder.js';
 import type { Invocation, RunningCommand } from '../execution/running-command.js';
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';

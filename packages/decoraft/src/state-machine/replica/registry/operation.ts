@@ -21,13 +21,13 @@ import {
   readContractHash,
 } from '../../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../../api/machine.js';
-import { UniqueViolation } from '../../state/index-keys.js';
-import { ABORTED } from '../../state/undo-log.js';
+import { UniqueViolation } from '../../fields/index-keys.js';
+import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver, Invocation } from '../execution/running-command.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
-import { reportBug, restoreNames } from '../../state/bugs.js';
+import { reportBug, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInRealm } from '../../realm/realm.js';
 import { PROCESS_SOURCES } from '../../realm/sources.js';
 

@@ -27,8 +27,8 @@ import type { Section } from '../common/sections.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { DebtHolding } from '../execution/debts.js';
 import type { Holding } from '../common/shortage.js';
-import type { WriteObserver } from '../../state/object-graph.js';
-import type { UndoLog } from '../../state/undo-log.js';
+import type { WriteObserver } from '../../fields/object-graph.js';
+import type { UndoLog } from '../../fields/undo-log.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.

@@ -1,5 +1,5 @@
 import { DecoraftError } from '../../../base/index.js';
-import { decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import { decodeMachineState, restoreMachineState } from '../../fields/machine-state.js';
 import type { MachineViews } from '../execution/machine-views.js';
 import type { Instances } from './instances.js';
 import { type ActivatedOperations, getPendingFields } from '../machines/machine-versions.js';

@@ -1,6 +1,6 @@
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineDefinition } from '../../../protocol/index.js';
-import { initialRows } from '../../state/table-fields.js';
+import { initialRows } from '../../fields/table-fields.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import { toActivatedOperations } from '../machines/machine-versions.js';
 import type { MachineView } from '../execution/machine-views.js';

@@ -32,7 +32,7 @@ import {
   writeMachineDefinition,
   writePrincipal,
 } from '../../../protocol/index.js';
-import { readText, writeText } from '../../state/format.js';
+import { readText, writeText } from '../../fields/format.js';
 import type { EndedSubscription, SubscriptionsSnapshot } from '../events/subscriptions.js';
 import type { EventSnapshot, SubscriptionSnapshot, TopicSnapshot } from '../events/topic.js';
 import { assertUncorrupted, readSection } from '../common/sections.js';

@@ -1,9 +1,9 @@
 import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '../../../base/index.js';
 import { type MachineHash, MASTER_MACHINE } from '../../../protocol/index.js';
 import type { RowView } from '../../../rows/index.js';
-import { StateDecoder } from '../../state/decoder.js';
-import { decodeStored, type YieldToEventLoop } from '../../state/machine-state.js';
-import { PIECE_BYTES } from '../../state/state-source.js';
+import { StateDecoder } from '../../fields/decoder.js';
+import { decodeStored, type YieldToEventLoop } from '../../fields/machine-state.js';
+import { PIECE_BYTES } from '../../fields/state-source.js';
 import type { MachineView } from '../execution/machine-views.js';
 import { decodeSections, type Section, type SectionData } from '../common/sections.js';
 import {

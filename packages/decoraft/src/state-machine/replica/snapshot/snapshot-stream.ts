@@ -9,7 +9,7 @@ import {
 } from '../../../base/index.js';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
 import { RowTotals } from '../../../rows/index.js';
-import { StateDecoder } from '../../state/decoder.js';
+import { StateDecoder } from '../../fields/decoder.js';
 import { toEnded } from '../sessions/sessions.js';
 import {
   decodeHead,

@@ -1,0 +1,669 @@
+/**
+ * # Entities
+ *
+ * One instance of a class per key. The replicated state is one record per entity (`record.ts`). The place of
+ * a record differs between replicas, and no command can notice it:
+ *
+ * - `rows.ts`: all records and their indexes, as rows of the group.
+ * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache,
+ *   or when a snapshot needs them.
+ * - `footprint.ts`: the memory of one entity in the cache.
+ * - `meter.ts`: the share of each user in an entity, for its quotas.
+ * - `entity-change.ts`: an entity within a transaction. `entity-visit.ts`: one that a nested call has reached.
+ * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
+ *
+ * Replicas sleep and wake an entity at different times, so neither may fail on its own. A constructor or a
+ * migration may still refuse a record, when it wakes the entity after a switch. The record then marks the entity as
+ * failed, until the next release.
+ *
+ * Calls, events and live queries are those of a single machine, with the key as the first argument.
+ */
+import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
+import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
+import type { CacheBudget, MachineRows } from '../../../rows/index.js';
+import { CallFailed, type UserCall, type UserCalls } from '../../replica/execution/user-calls.js';
+import { SUSPENDED } from '../../replica/common/entry-result.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Ownership } from '../../replica/registry/seams.js';
+import type { TableStores } from '../tables/table-stores.js';
+import type { Timer } from '../../replica/timers/timers.js';
+import { reportBug } from '../../fields/bugs.js';
+import type { StateDecoder } from '../../fields/decoder.js';
+import type { StateSource } from '../../fields/state-source.js';
+import { digestFields } from '../../fields/value-digest.js';
+import { Entity } from './entity.js';
+import { EntityCache } from './entity-cache.js';
+import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
+import type { MachineIndexes } from '../indexes/machine-indexes.js';
+import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
+import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
+import type { Usage } from '../../replica/common/shortage.js';
+import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
+
+/** Waking a larger entity takes more than about 5 ms. */
+const LARGE_BYTES = 1_000_000;
+const MAX_FAILURE_LENGTH = 500;
+
+/** An entity whose size deserves a warning. */
+export interface LargeEntity {
+  readonly machine: string;
+  readonly key: string;
+  readonly bytes: number;
+}
+
+export interface EntityStoreOptions {
+  readonly core: SemanticsSource;
+  readonly machine: VersionedMachine;
+  readonly ownership: Ownership;
+  readonly cacheBytes: number;
+  readonly budget: CacheBudget;
+  readonly rows: MachineRows;
+  readonly indexer: MachineIndexes;
+  readonly tables: TableStores;
+  readonly calls: UserCalls;
+  /** Called once per release for an entity that cannot wake. */
+  readonly onFailed: (key: string, error: DecoraftError) => void;
+  /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
+  readonly release: (key: string, session: EndedSession) => boolean;
+  /** Returns the index of the entry being applied. */
+  readonly getIndex: () => number;
+  /** Returns the version that the group has activated. */
+  readonly getVersion: () => number;
+  /** Returns `hashBehaviour` of the code that the group has activated. */
+  readonly getBehaviour: () => number;
+  /** Called for the first such entity, and for each that is twice as large as the last. */
+  readonly onLarge: ((entity: LargeEntity) => void) | undefined;
+}
+
+/** The entities of one machine. */
+export class EntityStore {
+  readonly #options: EntityStoreOptions;
+  readonly #rows: EntityRows;
+  readonly #cache: EntityCache;
+  /** The number of entities by the version of their records. */
+  #counts = new Map<number, number>();
+  #migration: Migration | undefined;
+  #largeBytes = LARGE_BYTES;
+  #switchCount = 0;
+
+  constructor(options: EntityStoreOptions) {
+    this.#options = options;
+    this.#rows = new EntityRows(options.rows, options.indexer);
+    this.#cache = new EntityCache(options.budget, options.cacheBytes);
+  }
+
+  get machine(): RegisteredMachine {
+    return this.#options.machine.active;
+  }
+
+  get semantics(): Semantics {
+    return this.#options.core.semantics;
+  }
+
+  get indexer(): MachineIndexes {
+    return this.#options.indexer;
+  }
+
+  /** The version that the group has activated. */
+  get version(): number {
+    return this.#options.getVersion();
+  }
+
+  /** The number of entities, of those in the heap, and of those that still have an older version. */
+  get status(): { readonly count: number; readonly awake: number; readonly outdated: number } {
+    const count = [...this.#counts.values()].reduce((sum, each) => sum + each, 0);
+    const outdated = count - (this.#counts.get(this.#options.getVersion()) ?? 0);
+    return { count, awake: this.#cache.size, outdated };
+  }
+
+  /** No timer and no step of a migration is due before this log time. */
+  get nextDueMs(): number {
+    return Math.min(this.#rows.nextDueMs, this.migrationDueMs);
+  }
+
+  get migrationDueMs(): number {
+    return this.#migration?.dueMs ?? Infinity;
+  }
+
+  /**
+   * Returns an entity, which need not exist. It may leave the cache at the next call, also of another store.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`.
+   */
+  load(key: unknown): Entity {
+    if (typeof key === 'string') this.#options.ownership.assertHolds(this.machine.id, key);
+    const cached = this.#cache.get(key as string);
+    this.#cache.trim(cached);
+    if (cached?.switchCount === this.#switchCount) {
+      cached.uses += 1;
+      return cached;
+    }
+    if (cached) this.#drop(cached);
+    checkEntityKey(this.machine.name, key);
+    const entity = new Entity(this, key, this.#rows.get(key));
+    entity.switchCount = this.#switchCount;
+    if (entity.exists) this.#cache.add(entity);
+    return entity;
+  }
+
+  /** Like {@link load}, but changes neither the cache nor a row. {@link adopt} may follow. */
+  peek(key: string): Entity {
+    const cached = this.#cache.get(key);
+    if (cached?.switchCount === this.#switchCount) return cached;
+    const entity = new Entity(this, key, cached ? cached.encode() : this.#rows.get(key));
+    entity.switchCount = this.#switchCount;
+    return entity;
+  }
+
+  /** Adds the result of {@link peek} to the cache, if it exists. Evicts nothing. */
+  adopt(entity: Entity): void {
+    const cached = this.#cache.get(entity.key);
+    entity.uses += 1;
+    if (cached === entity) return;
+    if (cached) this.#drop(cached);
+    if (entity.exists) this.#cache.add(entity);
+  }
+
+  /** Must follow the nested calls of an entity. */
+  noteVisited(entity: Entity): void {
+    this.#cache.trim(this.#cache.get(entity.key));
+  }
+
+  #drop(entity: Entity): void {
+    entity.unsaved?.save();
+    this.#cache.delete(entity);
+  }
+
+  /**
+   * Returns the entity as a machine that can run a command. Migrates its fields if necessary.
+   *
+   * @throws DecoraftError `Internal` if its code throws, which marks an existing entity as failed.
+   */
+  wake(entity: Entity): RegisteredMachine {
+    try {
+      return this.wakeLocally(entity);
+    } catch (thrown) {
+      rethrowFault();
+      this.#markFailed(entity, thrown as DecoraftError);
+      throw thrown;
+    }
+  }
+
+  #markFailed(entity: Entity, error: DecoraftError): void {
+    if (!entity.exists || this.#hasFailed(entity)) return;
+    this.prepareChange(entity);
+    entity.header.failedBehaviour = this.#options.getBehaviour();
+    entity.header.hadFault = error instanceof CallFailed;
+    this.#markChanged(entity);
+    this.#options.onFailed(entity.key, error);
+  }
+
+  /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
+  read(key: unknown): RegisteredMachine {
+    return this.wakeLocally(this.load(key));
+  }
+
+  /** See `InstanceKeys.copy`. */
+  copy(key: string, record = this.readRecord(key)): RegisteredMachine {
+    return this.wakeLocally(new Entity(this, key, record));
+  }
+
+  /** Like {@link wake}, but does not mark the entity as failed. */
+  wakeLocally(entity: Entity): RegisteredMachine {
+    if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
+    if (!entity.machine && entity.failure === undefined)
+      this.#options.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
+    if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
+    const { failure = 'an earlier build has failed to', key } = entity;
+    const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a release of ${this.machine.name} that accepts its state`;
+    throw new DecoraftError('Internal', message);
+  }
+
+  #describeWake({ key }: Entity): UserCall {
+    return { machine: this.machine, method: `the constructor or migration of ${this.machine.name}`, key };
+  }
+
+  #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
+    return failedBehaviour !== 0 && failedBehaviour === this.#options.getBehaviour();
+  }
+
+  /** Returns the first keys of the entities that the active code cannot wake. */
+  listFailed(limit: number): readonly string[] {
+    const { getBehaviour, ownership } = this.#options;
+    try {
+      return this.#rows
+        .listFailed(getBehaviour(), limit)
+        .filter((key) => ownership.holds(this.machine.id, key));
+    } catch {
+      // Monitoring must continue after the disk has failed.
+      return [];
+    }
+  }
+
+  /** Must be called before an entity or its header may change. */
+  prepareChange({ key, unsaved }: Entity): void {
+    unsaved?.prepareChange();
+    this.#options.ownership.noteChange(this.machine.id, key);
+  }
+
+  /** Makes the fields that a command has left part of the record. */
+  commit(entity: Entity): void {
+    const { header } = entity;
+    this.#digest(entity);
+    const version = this.#options.getVersion();
+    if (header.version !== version) {
+      if (entity.exists) this.#count(header.version, -1);
+      this.#count((header.version = version), 1);
+    }
+    if (!entity.exists) this.#create(entity);
+    entity.state = undefined;
+    header.failedBehaviour = 0;
+    header.hadFault = false;
+    header.changedAt = this.#options.getIndex();
+    this.#cache.recount(entity);
+    this.#markChanged(entity);
+  }
+
+  /** Adds what no undo log has seen: the results of a constructor, a migration and the indexes. */
+  #digest({ exists, header, machine }: Entity): void {
+    const digest = this.#options.calls.digest.running;
+    if (!exists || header.version !== this.version) digestFields(digest, machine!);
+    for (const { key, value } of header.entries) digest.addText(key).addBytes(value);
+  }
+
+  /** Includes the entities that have moved, until they are purged. */
+  getUsage(user: string): Usage {
+    return this.#rows.getUsage(user);
+  }
+
+  get userBytes(): number {
+    return this.#rows.userBytes;
+  }
+
+  listUsers(limit: number): readonly string[] {
+    return this.#rows.listUsers(limit);
+  }
+
+  /** Returns the size of a record. */
+  getBytes(key: string): number {
+    return this.readRecord(key)?.length ?? 0;
+  }
+
+  /** See `LIST_KEYS`. */
+  listKeys(prefix: string, after: string): readonly string[] {
+    for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
+    const { ownership } = this.#options;
+    const keys: string[] = [];
+    // Entities that have moved stay stored for a while.
+    for (let last = after; keys.length < MAX_LISTED_KEYS && ownership.holdsAnyKey;) {
+      const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
+      keys.push(...page.filter((key) => ownership.holds(this.machine.id, key)));
+      if (page.length < MAX_LISTED_KEYS) break;
+      last = page.at(-1)!;
+    }
+    return keys.slice(0, MAX_LISTED_KEYS);
+  }
+
+  /** Returns the first keys that follow `after`, including those that have moved to another group. */
+  listStored(after: string, limit: number): readonly string[] {
+    return this.#rows.listKeys(after, limit);
+  }
+
+  /** Returns `undefined` if the entity does not exist. */
+  readRecord(key: string): Uint8Array | undefined {
+    return this.#rows.get(key);
+  }
+
+  /** Whether a record from another group has a version that this one has not activated. */
+  isNewer(record: Uint8Array): boolean {
+    return decodeRecord(record).header.version > this.#options.getVersion();
+  }
+
+  /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
+  replace(key: string, record: Uint8Array | undefined): void {
+    this.destroy(this.#cache.get(key) ?? new Entity(this, key, this.#rows.get(key)));
+    if (!record) return;
+    const { header } = decodeRecord(record);
+    this.#rows.set(key, record);
+    this.#rows.updateIndexes(key, NOT_INDEXED, header);
+    this.#count(header.version, 1);
+  }
+
+  /** Removes an entity that another group holds now. Returns false if it is still here. */
+  discardIfMoved(key: string): boolean {
+    if (this.#options.ownership.holds(this.machine.id, key)) return false;
+    this.replace(key, undefined);
+    // The split deletes the rows of other classes as one range.
+    if (hasPartitions(this.machine.table)) this.#options.tables.destroy({ ...this.machine, key });
+    return true;
+  }
+
+  /** Includes those of entities that have moved, until they are purged. */
+  get timerCount(): number {
+    return this.#rows.timerCount;
+  }
+
+  /** Yields the timers of each entity once. Wakes no entity, and entries may be applied between two entities. */
+  *scanTimers(): Generator<readonly (Timer & { readonly key: string })[], void> {
+    const machine = this.machine.id;
+    const seen = new Set<string>();
+    for (const key of this.#rows.scanScheduled(100)) {
+      const isWanted = !seen.has(key) && this.#options.ownership.holds(machine, key);
+      seen.add(key);
+      yield isWanted ? this.#readTimers(key).map((timer) => ({ ...timer, machine, key })) : [];
+    }
+  }
+
+  #readTimers(key: string): readonly Omit<Timer, 'machine'>[] {
+    const awake = this.#cache.get(key);
+    if (awake) return awake.header.timers;
+    const record = this.#rows.get(key);
+    return record ? decodeRecord(record).header.timers : [];
+  }
+
+  /** Returns at least the `limit` timers that fire next, in any order. Wakes no entity. */
+  listTimers(limit: number): readonly (Timer & { readonly key: string })[] {
+    const keys = this.#rows
+      .listScheduled(limit)
+      .filter((key) => this.#options.ownership.holds(this.machine.id, key));
+    return keys.flatMap((key) => {
+      const next = this.#readTimers(key)
+        .toSorted((one, other) => one.dueMs - other.dueMs)
+        .slice(0, limit);
+      return next.map((timer) => ({ ...timer, machine: this.machine.id, key }));
+    });
+  }
+
+  /**
+   * Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key.
+   *
+   * @param hasRoom Without room for a timer, those of its user are postponed, so that all others pass them.
+   */
+  *takeDue(
+    timeMs: number,
+    limit: number,
+    hasRoom: (principal: Timer['principal']) => boolean,
+  ): Generator<Timer & { readonly key: string }, void> {
+    if (this.#rows.nextDueMs > timeMs) return;
+    const { id: machine } = this.machine;
+    let left = limit;
+    for (const key of this.#rows.listDue(timeMs, limit)) {
+      if (left === 0) break;
+      if (this.discardIfMoved(key)) continue;
+      const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
+      for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
+        left -= 1;
+        if (!hasRoom(timer.principal)) {
+          this.#postpone(
+            this.load(key),
+            getUser(timer.principal),
+            timeMs + this.#options.core.semantics.timers.postponeMs,
+          );
+          break;
+        }
+        if (this.takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
+      }
+    }
+    this.#rows.listDue(timeMs, 1);
+  }
+
+  /** Keeps the order of the user's timers: those with equal due times fire in the order of the list. */
+  #postpone(entity: Entity, user: string | undefined, dueMs: number): void {
+    if (!entity.exists) return;
+    this.prepareChange(entity);
+    const { header } = entity;
+    header.timers = header.timers
+      .toSorted((one, other) => one.dueMs - other.dueMs)
+      .map((timer) =>
+        getUser(timer.principal) === user && timer.dueMs < dueMs ? { ...timer, dueMs } : timer,
+      );
+    header.changedAt = this.#options.getIndex();
+    this.#markChanged(entity);
+  }
+
+  /** Lets `change` write to the header of an existing entity, outside of a command. */
+  changeHeader(key: string, change: (entity: Entity) => void): void {
+    const entity = this.load(key);
+    this.prepareChange(entity);
+    change(entity);
+    this.#cache.recount(entity);
+    this.#markChanged(entity);
+  }
+
+  /** Returns the first entities that have run a command of this session. */
+  listOfSession(session: SessionId, limit: number): readonly string[] {
+    return this.#rows.listOfSession(session, limit);
+  }
+
+  forgetSession(key: string, { id, principal }: EndedSession): void {
+    const entity = this.load(key);
+    if (!entity.exists) return;
+    this.prepareChange(entity);
+    const { header } = entity;
+    header.sessions = header.sessions.filter((other) => other !== id);
+    if (this.#hasFailed(entity))
+      header.endedSessions = [...header.endedSessions, { id, ...(principal && { principal }) }];
+    this.#markChanged(entity);
+  }
+
+  /** Must be called when the group activates another table. Awake entities go to sleep at their next use. */
+  noteSwitch(): void {
+    this.#switchCount += 1;
+  }
+
+  /** One idle entity from before a switch would keep its whole release in the heap, which the cache does not count. */
+  evictReplaced(limit: number): number {
+    let count = 0;
+    for (const entity of this.#cache.values()) {
+      if (count === limit || entity.switchCount === this.#switchCount || !this.evict(entity)) break;
+      count += 1;
+    }
+    return count;
+  }
+
+  /**
+   * Migrates outdated entities at later entries, so that their release can be pruned one day, and builds indexes.
+   *
+   * @param replaced `hashBehaviour` of the code that was active until now. The entities that it has failed to wake get another try.
+   */
+  beginMigration(replaced = 0): void {
+    const goal = `${this.version}/${this.indexer.id}`;
+    const hasFailed = this.#rows.listFailed(replaced, 1).length > 0;
+    if (goal === this.#migration?.goal && !hasFailed) return;
+    const isRetry = hasFailed || this.#migration?.isRetry === true;
+    if (isRetry || this.status.outdated > 0 || this.indexer.needsSweep)
+      this.#migration = { goal, isRetry, after: '', dueMs: 0 };
+    else this.#migration = undefined;
+  }
+
+  /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
+  *migrateSome(timeMs: number): PausableWork {
+    if (!this.#migration || this.#migration.dueMs > timeMs) return;
+    const { after, isRetry } = this.#migration;
+    const { fastSweep, slowSweep } = this.#options.core.semantics.releases;
+    const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? fastSweep : slowSweep;
+    const keys = this.#rows.listKeys(after, keysPerStep);
+    let last = after;
+    const { calls } = this.#options;
+    const { verdictCount } = calls;
+    for (const key of keys) {
+      if (calls.verdictCount > verdictCount) break;
+      if (!this.discardIfMoved(key) && !(yield* this.#migrate(key))) break;
+      last = key;
+      yield;
+    }
+    const hasMore = keys.length === keysPerStep || last !== (keys.at(-1) ?? after);
+    this.#migration = hasMore ? { ...this.#migration, after: last, dueMs: timeMs + intervalMs } : undefined;
+  }
+
+  /** Returns the state in addition to the rows, for a snapshot. */
+  openView(): StateSource {
+    const head = {
+      counts: this.#counts,
+      timerCount: this.timerCount,
+      userBytes: this.userBytes,
+      migration: this.#migration,
+    };
+    return encodeEntitiesHead(head, this.machine.name);
+  }
+
+  /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
+  decode(stored: StateDecoder | undefined, active: RegisteredMachine): () => void {
+    const { counts, migration, timerCount, userBytes } = stored
+      ? decodeEntitiesHead(stored, active.name)
+      : NO_ENTITIES;
+    this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
+    return () => {
+      this.#cache.clear();
+      this.#rows.timerCount = timerCount;
+      this.#rows.userBytes = userBytes;
+      this.#counts = new Map(counts);
+      this.#migration = migration;
+    };
+  }
+
+  /** Finds the next timer. Only the whole snapshot says whether the rows are hidden. */
+  restored(): void {
+    this.#rows.listDue(0, 1);
+  }
+
+  close(): void {
+    this.#cache.clear();
+  }
+
+  #instantiate(entity: Entity): void {
+    const { machine } = this.#options;
+    try {
+      entity.machine = entity.instantiate(machine);
+    } catch (thrown) {
+      rethrowFault();
+      reportBug({ ...machine.active, key: entity.key }, 'constructor', thrown);
+      entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
+    }
+    entity.footprint.grow(Infinity);
+    if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
+  }
+
+  /** Returns false if the entity needs another visit. */
+  *#migrate(key: string): PausableWork<boolean> {
+    const { calls } = this.#options;
+    const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
+    const isCurrent = version === this.version && this.indexer.isCurrent(entries);
+    if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
+    // Queries may evict the entity while a step is suspended.
+    const getEntity = (): Entity => this.#cache.get(key) ?? this.load(key);
+    // Two steps, because a fault of the migration fails the entity, while a fault of an index only fails its entries.
+    yield* calls.step(() => this.#tryWake(getEntity()));
+    const isStored = yield* calls.step(() => this.#storeMigrated(getEntity()));
+    return !isStored || !this.machine.instance.sessionEnded || (yield* this.#releaseAll(key, endedSessions));
+  }
+
+  #tryWake(entity: Entity): void {
+    try {
+      this.#options.calls.runLogged(this.#describeWake(entity), () => this.wake(entity));
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      if (thrown instanceof CallFailed) this.#markFailed(entity, thrown);
+    }
+  }
+
+  /** Stores an entity with the active version and its new index entries. Returns false if its code has failed. */
+  #storeMigrated(entity: Entity): boolean {
+    const { machine } = this;
+    this.prepareChange(entity);
+    try {
+      this.#options.calls.runLogged(
+        { machine, method: `an index of ${machine.name}`, key: entity.key },
+        () => {
+          const tables = this.#options.tables.open(this.wake(entity));
+          const entries = this.indexer.rebuild(entity.header.entries, entity.machine);
+          this.#setEntries(entity, entries);
+          tables?.commit();
+        },
+      );
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      // `wake` or a verdict has reported the error.
+      this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, undefined));
+      this.#markChanged(entity);
+      return false;
+    }
+    entity.header.endedSessions = [];
+    this.commit(entity);
+    return true;
+  }
+
+  /** Returns false if the entity keeps a session, which waits for the index of a table. */
+  *#releaseAll(key: string, sessions: readonly EndedSession[]): PausableWork<boolean> {
+    const { calls, release } = this.#options;
+    const left: EndedSession[] = [];
+    for (const session of sessions)
+      if (this.load(key).exists && (yield* calls.step(() => release(key, session)))) left.push(session);
+    const entity = this.load(key);
+    if (left.length === 0 || !entity.exists) return true;
+    this.prepareChange(entity);
+    entity.header.endedSessions = left;
+    this.#markChanged(entity);
+    return false;
+  }
+
+  #setEntries({ header }: Entity, entries: EntityHeader['entries']): void {
+    header.entries = entries;
+    // As after a migration, the next writer does not pay for the growth.
+    header.meter &&= { ...header.meter, version: 0 };
+  }
+
+  #create(entity: Entity): void {
+    entity.exists = true;
+    this.#cache.add(entity);
+  }
+
+  destroy(entity: Entity): void {
+    if (!entity.exists) return;
+    this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
+    this.#rows.delete(entity.key);
+    entity.unsaved = undefined;
+    this.#cache.delete(entity);
+    this.#count(entity.header.version, -1);
+  }
+
+  #count(version: number, change: number): void {
+    this.#counts.set(version, (this.#counts.get(version) ?? 0) + change);
+  }
+
+  /** Removes a timer that is about to fire. Returns false if it was cancelled. */
+  takeTimer(entity: Entity, id: Timer['id']): boolean {
+    const { id: machine } = this.machine;
+    if (!entity.find(machine, id)) return false;
+    this.prepareChange(entity);
+    entity.cancel(machine, id);
+    entity.header.changedAt = this.#options.getIndex();
+    this.#markChanged(entity);
+    return true;
+  }
+
+  #markChanged(entity: Entity): void {
+    const { header, indexed, key } = entity;
+    entity.unsaved ??= this.#rows.defer(key, entity);
+    this.#rows.updateIndexes(key, indexed, header);
+    entity.indexed = toIndexed(header);
+  }
+
+  noteSaved(key: string, bytes: number): void {
+    if (bytes <= this.#largeBytes) return;
+    this.#largeBytes = 2 * bytes;
+    this.#options.onLarge?.({ machine: this.machine.name, key, bytes });
+  }
+
+  /** An entity stays awake if the disk has failed, which stops the node. */
+  evict(entity: Entity): boolean {
+    try {
+      this.#drop(entity);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+}

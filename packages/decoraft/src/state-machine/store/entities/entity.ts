@@ -1,0 +1,243 @@
+import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
+import type { MachineId, TimerId } from '../../../protocol/index.js';
+import { CacheItem, type DeferredRow, type RowSource } from '../../../rows/index.js';
+import { setKey, type StateMachine } from '../../api/machine.js';
+import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
+import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
+import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
+import type { MigrationStep } from '../../replica/machines/row-migration.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { Shortage } from '../../replica/common/shortage.js';
+import type { Timer, TimerStore } from '../../replica/timers/timers.js';
+import {
+  copyFields,
+  encodeMachineState,
+  getFields,
+  restoreMachineState,
+} from '../../fields/machine-state.js';
+import { weighState } from '../../fields/memory.js';
+import { hideTables } from '../../fields/table-fields.js';
+import { findDeclaredOwner } from '../../replica/timers/attribution.js';
+import { bindEvents } from '../../replica/calls/run-command.js';
+import { listWriters } from './meter.js';
+import { Footprint, TIMER_BYTES } from './footprint.js';
+import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer, NONE } from './record.js';
+import { type Indexed, toIndexed } from './rows.js';
+import type { SemanticsSource } from '../../semantics/versions.js';
+import { findRealm, runPure } from '../../realm/realm.js';
+
+/** The members of `EntityStore` that its entities use. */
+interface Store extends SemanticsSource {
+  /** Returns false if the entity must stay in the cache. */
+  evict(entity: Entity): boolean;
+  noteSaved(key: string, recordBytes: number): void;
+}
+
+/** One entity in the heap: its record, and its instance once a call has needed it. */
+export class Entity extends CacheItem implements RowSource, TimerStore {
+  readonly key: string;
+  readonly header: EntityHeader;
+  /** The encoded fields, at `header.version`; `undefined` after a command. */
+  state: Uint8Array | undefined;
+  /**
+   * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
+   * record.
+   */
+  machine: RegisteredMachine | undefined;
+  /** The reason why this process could not wake it. Texts of errors are not replicated. */
+  failure: string | undefined;
+  /** False until the first successful command. */
+  exists: boolean;
+  /** Set while the record differs from the stored one. */
+  unsaved: DeferredRow | undefined;
+  stored: RowSource['stored'];
+  /** The number of tables that its store had switched to when it was loaded. A later one needs a new instance. */
+  switchCount = 0;
+  readonly footprint = new Footprint();
+  /** The header as the indexes show it. */
+  indexed: Indexed;
+  readonly #store: Store;
+  /** Key and state at the last {@link measure}, plus all that was stored since. Differs between replicas. */
+  #maxBytes = Infinity;
+
+  /** @param record `undefined` for an entity that does not exist. */
+  constructor(store: Store, key: string, record: Uint8Array | undefined) {
+    super();
+    // A copy, because a view would keep a larger buffer.
+    const bytes = record && new Uint8Array(record);
+    const stored = bytes && decodeRecord(bytes);
+    this.stored = bytes;
+    this.#store = store;
+    this.key = key;
+    this.header = stored?.header ?? {
+      timers: NONE,
+      sessions: NONE,
+      version: 0,
+      changedAt: 0,
+      failedBehaviour: 0,
+      hadFault: false,
+      nextTimer: 1 as TimerId,
+      endedSessions: NONE,
+      deletedFields: NONE,
+      meter: undefined,
+      owner: undefined,
+      awaitedLink: undefined,
+      entries: NONE,
+    };
+    this.state = stored?.state;
+    this.exists = stored !== undefined;
+    this.indexed = toIndexed(this.header);
+  }
+
+  get declaredOwner(): string | undefined {
+    return findDeclaredOwner(this.machine!.instance, this.key, this.header.owner);
+  }
+
+  isOnlyUsedBy(user: string): boolean {
+    const { meter } = this.header;
+    if (!meter) return !this.exists;
+    return meter.creator === user && !meter.hasOtherCallers && listWriters(meter).every((id) => id === user);
+  }
+
+  /** Runs no code of the class. */
+  encode(): Uint8Array {
+    const { header, machine, state } = this;
+    if (state) return encodeRecord({ header, state });
+    assertInvariant(machine !== undefined, 'an entity without its encoded state must be awake');
+    const fields = this.#encodeFields(machine);
+    header.deletedFields = fields.deletedFields;
+    return encodeRecord({ header, state: fields.state });
+  }
+
+  encodeRow(): Uint8Array {
+    const record = this.encode();
+    this.unsaved = undefined;
+    this.#store.noteSaved(this.key, record.length);
+    return record;
+  }
+
+  evict(): boolean {
+    return this.#store.evict(this);
+  }
+
+  /** Sets {@link state}, so that dropping the instance undoes the next command. The record stays the same. */
+  keepState(): void {
+    this.state ??= decodeRecord(this.encode()).state;
+  }
+
+  /** Returns the size of the key and the state of the awake entity. */
+  measure(): number {
+    this.#maxBytes = this.key.length + weighState([getFields(this.machine!)]);
+    return this.#maxBytes;
+  }
+
+  /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
+  isLargerThan(bytes: number): boolean {
+    const { pending } = this.machine!;
+    // The undo log does not count an object that moves into the state from another field.
+    const isBounded = pending.names.size === 0;
+    return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
+  }
+
+  /**
+   * Returns a new instance of the active class with the fields of the record, migrated if necessary.
+   *
+   * @throws What a constructor or migration throws.
+   */
+  instantiate(machine: VersionedMachine): RegisteredMachine {
+    const { header, state } = this;
+    const { active } = machine;
+    if (!state) return this.#create(active);
+    return this.#create(
+      active,
+      { deletedFields: header.deletedFields, state },
+      machine.getMigrations(header, active),
+    );
+  }
+
+  readonly #grow = (bytes: number): void => {
+    this.#maxBytes += bytes;
+    this.footprint.grow(bytes);
+  };
+
+  #encodeFields(machine: RegisteredMachine): StoredFields {
+    const { instance, name, pending } = machine;
+    const state = encodeMachineState({ instance, pending, name: `${name}['${this.key}']` });
+    return { state, deletedFields: listDeletedFields(machine) };
+  }
+
+  #create(
+    active: RegisteredMachine,
+    fields?: StoredFields,
+    steps: readonly MigrationStep[] = [],
+  ): RegisteredMachine {
+    const { key } = this;
+    const type = active.instance.constructor as new () => StateMachine;
+    const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
+    // A record must not depend on whether it is encoded before or after a switch.
+    const pending = active.pending.copy();
+    const machine = copyMachine(active, { instance, key, pending, timerStore: this, onGrowth: this.#grow });
+    this.#maxBytes = Infinity;
+    setKey(instance, key);
+    hideTables(instance, active.tables);
+    // The initial values may be constants of the program, so they need copies, unless stored fields replace them all.
+    if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
+    else copyFields(instance, machine.name);
+    return bindEvents(machine);
+  }
+
+  findShortage(uncommitted: number, cause: CommandCause): Shortage | undefined {
+    const { maxPerEntity, overdraft } = this.#store.semantics.timers;
+    const allowance = getAllowance(cause, overdraft, maxPerEntity);
+    if (this.header.timers.length + uncommitted < allowance) return undefined;
+    const message = `entity ${this.key} has reached its limit of ${maxPerEntity} pending timers; keep due times in a field, and one timer for the earliest`;
+    return { need: { kind: 'timers', uncommitted }, isTooLarge: uncommitted >= allowance, message };
+  }
+
+  getRoom(user: string): ReturnType<TimerStore['getRoom']> {
+    const room = { limit: this.#store.semantics.timers.maxPerEntity, used: 0, held: 0 };
+    for (const timer of this.header.timers) {
+      const owner = getUser(timer.principal);
+      room.used += owner === undefined ? 1 : weighCall(timer);
+      if (owner === user) room.held += weighCall(timer);
+    }
+    return room;
+  }
+
+  getNextId(): TimerId {
+    return this.header.nextTimer;
+  }
+
+  find(_machine: MachineId, id: TimerId): EntityTimer | undefined {
+    return this.header.timers.find((timer) => timer.id === id);
+  }
+
+  add({ args, dueMs, operation, principal }: Omit<Timer, 'id'>): TimerId {
+    const { header } = this;
+    const id = header.nextTimer++ as TimerId;
+    header.timers = [
+      ...header.timers,
+      { id, dueMs, operation, args: new Uint8Array(args), ...(principal && { principal }) },
+    ];
+    this.footprint.grow(TIMER_BYTES + args.length);
+    return id;
+  }
+
+  adopt(_machine: MachineId, timers: readonly EntityTimer[], nextId: TimerId): void {
+    const { header } = this;
+    header.nextTimer = Math.max(header.nextTimer, nextId) as TimerId;
+    if (timers.length === 0) return;
+    header.timers = [...header.timers, ...timers].toSorted((one, other) => one.id - other.id);
+    for (const { args } of timers) this.footprint.grow(TIMER_BYTES + args.length);
+  }
+
+  listIds(): readonly TimerId[] {
+    return this.header.timers.map(({ id }) => id);
+  }
+
+  cancel(_machine: MachineId, id: TimerId): boolean {
+    const { timers } = this.header;
+    this.header.timers = timers.filter((timer) => timer.id !== id);
+    return this.header.timers.length < timers.length;
+  }
+}

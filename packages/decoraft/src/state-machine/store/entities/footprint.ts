@@ -1,0 +1,54 @@
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { measureBytes } from '../../fields/memory.js';
+import type { EntityHeader } from './record.js';
+
+/** The heap of an empty entity: its instance and its bookkeeping. */
+const OVERHEAD_BYTES = 1_024;
+/** The field of a table, with its accessors. The rows are counted elsewhere. */
+const TABLE_BYTES = 896;
+export const TIMER_BYTES = 256;
+const SHARE_BYTES = 128;
+const ENTRY_BYTES = 384;
+
+interface Measured {
+  readonly header: EntityHeader;
+  readonly machine: RegisteredMachine | undefined;
+  readonly state: Uint8Array | undefined;
+}
+
+/**
+ * The memory of one entity: its last measurement, plus all that was stored since. It is measured again when it
+ * may have doubled, so a command costs in proportion to what it stores.
+ */
+export class Footprint {
+  #measuredBytes = 0;
+  #addedBytes = Infinity;
+  /** No measurement shows that a part of a string keeps the whole argument. Only sleep frees those. */
+  #argumentBytes = 0;
+
+  grow(bytes: number): void {
+    this.#addedBytes += bytes;
+  }
+
+  addArguments(bytes: number): void {
+    this.#argumentBytes += bytes;
+  }
+
+  estimate({ header, machine, state }: Measured): number {
+    if (this.#addedBytes > this.#measuredBytes) {
+      this.#addedBytes = 0;
+      this.#measuredBytes =
+        OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) + TABLE_BYTES * machine.tables.length : 0);
+      for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
+    }
+    const stateBytes = state?.buffer.byteLength ?? 0;
+    const meterBytes = header.meter
+      ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
+      : 0;
+    let entryBytes = 0;
+    for (const { key, value } of header.entries) entryBytes += ENTRY_BYTES + key.length + value.length;
+    return (
+      this.#measuredBytes + entryBytes + meterBytes + this.#addedBytes + this.#argumentBytes + stateBytes
+    );
+  }
+}

@@ -1,0 +1,511 @@
+/**
+ * # Nested calls
+ *
+ * Serves `ref` for one command, query or access rule. All entities of a group are in one thread and one log, so a
+ * nested call is a plain call of a method. This file adds copies, access checks and limits. A command that is called
+ * here joins the running `Attempt`, and commits with it.
+ *
+ * A time limit may end the user's code at any statement, also within this file, and then skips `finally` blocks. So a
+ * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
+ * does not roll back. For the last reason, a failed call dooms the whole command.
+ *
+ * Within a live query, each call and each check of access is a part that may be remembered: see `live/`.
+ */
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  hasCode,
+  type Principal,
+  rethrowFault,
+} from '../../base/index.js';
+import {
+  checkArguments,
+  checkEntityKey,
+  checkIndexRange,
+  type IndexRange,
+  isBuilding,
+  isIndex,
+  LIST_KEYS,
+  mergePages,
+} from '../../protocol/index.js';
+import { setRunning, type StateMachine, type ValueCodec } from '../api/machine.js';
+import { QueryCaller } from '../api/query-context.js';
+import { findRealm, runInRealm } from '../realm/realm.js';
+import {
+  createFixedSources,
+  createQuerySources,
+  getSources,
+  type RefTarget,
+  type Sources,
+} from '../realm/sources.js';
+import type { SemanticsSource } from '../semantics/versions.js';
+import { ABORTED } from '../fields/undo-log.js';
+import { detachError } from '../replica/common/entry-result.js';
+import type { LiveResults } from '../replica/live/live-results.js';
+import type { PartRunner } from '../replica/live/live-run.js';
+import type { Obstacles } from '../replica/execution/obstacles.js';
+import type { TableOpener } from '../replica/execution/open-tables.js';
+import type { MethodRunner } from '../replica/execution/running-command.js';
+import type { UserCalls } from '../replica/execution/user-calls.js';
+import type { EntityIndexes } from '../store/indexes/entity-indexes.js';
+import type { PendingEntries } from '../replica/common/stored-entries.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { Visit } from '../replica/registry/instances.js';
+import type { BoundOperation } from '../replica/registry/operation.js';
+import type { Features, RuleRunner } from '../replica/registry/seams.js';
+import type { Attempt, Change } from './attempt.js';
+import { copyAgain, copyValue } from './copy-value.js';
+import {
+  encodeArguments,
+  type NestedPart,
+  type Request,
+  toAccessRequest,
+  toPart,
+  toRequest,
+} from './nested-requests.js';
+import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
+import { memoizeOutcome } from './protect-fields.js';
+import { type InstanceReader, readInstance } from '../replica/execution/read-instance.js';
+import { type Origin, type Receivers, refuseCall } from './receivers.js';
+
+export interface NestingGroup extends SemanticsSource {
+  readonly calls: UserCalls;
+  readonly codec: ValueCodec;
+  readonly features: Features;
+  readonly indexes: EntityIndexes;
+  readonly live: LiveResults;
+  readonly receivers: Receivers;
+  readonly tables: TableOpener;
+  /** The log time. */
+  readonly time: number;
+  /** See `ReplicaCore.readClock`. */
+  readonly readClock: () => number;
+}
+
+/** The outermost call. */
+export interface Root extends Origin {
+  readonly principal: Principal | undefined;
+  /** Set for a command. */
+  readonly obstacles?: Obstacles;
+}
+
+/** The method or rule that is running. */
+interface Frame extends Origin, PartitionedCaller {
+  readonly kind: 'command' | 'query' | 'access rule';
+  /** The frames of commands around this one count too: their entities take no further command. */
+  readonly outer: Frame | undefined;
+  readonly depth: number;
+  /** Whether an access rule is running, in this frame or around it. */
+  readonly isInRule: boolean;
+}
+
+/** The parts of a `PermissionDenied`. */
+interface Refusal {
+  readonly message: string;
+  readonly data: unknown;
+}
+
+export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
+  readonly #group: NestingGroup;
+  readonly #root: Root;
+  #frame: Frame;
+  #timeMs: number | undefined;
+  /** By machine and key. Created on first use. Outlasts the attempts, so that each entity has one object. */
+  #visits: Map<string, Visit> | undefined;
+  #attempt: Attempt | undefined;
+  /** The error that has doomed the call, or else the latest one of a nested call. */
+  #failure: DecoraftError | undefined;
+
+  constructor(group: NestingGroup, root: Root) {
+    this.#group = group;
+    this.#root = root;
+    this.#frame = createRootFrame(root);
+  }
+
+  get principal(): Principal | undefined {
+    return this.#root.principal;
+  }
+
+  /**
+   * Whether the outermost call fails, even if it has caught an error. A query may catch all but `Unavailable`: a live
+   * query would keep its fallback, because no read shows when an index is ready. A rule counts as a query, also within
+   * a command.
+   */
+  get #isDoomed(): boolean {
+    if (this.#failure === undefined) return false;
+    return isBuilding(this.#failure) || (this.#attempt !== undefined && !this.#frame.isInRule);
+  }
+
+  /** Lets the commands that are called from now on join an attempt. */
+  beginAttempt(attempt: Attempt): void {
+    this.#attempt = attempt;
+    this.#failure = undefined;
+    this.#frame = createRootFrame(this.#root);
+  }
+
+  /**
+   * Runs a method that may make nested calls. If it only passes on the error of such a call, this throws that error
+   * itself, so that a client sees its code. If the call is doomed, this also throws if the method has caught the error.
+   */
+  runMethod<Result>(method: () => Result): Result {
+    try {
+      const result = method();
+      if (this.#isDoomed) throw this.#failure;
+      return result;
+    } catch (thrown) {
+      const failure = this.#failure;
+      throw failure && (thrown as Partial<Error>).cause === failure ? failure : thrown;
+    }
+  }
+
+  /** Runs the outermost query, with its time, its random numbers and its caller. */
+  runQuery<Result>(query: () => Result): Result {
+    const realm = findRealm(this.#root.machine.instance);
+    return runInRealm(realm, this.#createSources(createQuerySources), () => this.#runAsCaller(query));
+  }
+
+  runRule<Result>(
+    machine: RegisteredMachine,
+    decide: (instance: StateMachine) => Result,
+    partition?: string,
+  ): Result {
+    const sources = this.#createSources(createFixedSources);
+    const earlierFailure = this.#failure;
+    const read = (): Result => this.#read(machine, 'access', decide);
+    const getVerdict = memoizeOutcome(() =>
+      runInRealm(findRealm(machine.instance), sources, () =>
+        this.#runAsCaller(() => this.#enter('access rule', machine, read, partition)),
+      ),
+    );
+    // The rule cannot decide yet, even if it has caught this error.
+    if (isBuilding(this.#failure)) throw this.#failure;
+    // Any other error of the rule's own calls has become a part of its verdict.
+    this.#failure = earlierFailure;
+    return getVerdict();
+  }
+
+  /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities in the cache. */
+  close(): void {
+    if (this.#visits) for (const visit of this.#visits.values()) visit.leave();
+    this.#visits = undefined;
+  }
+
+  call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown {
+    return this.#guard(() => {
+      const bound = this.#group.receivers.findOperation(this.#frame, target);
+      const { operation, where } = bound;
+      if (isIndex(operation)) refuseCall(`${where} is an index; omit the key`);
+      if (operation.id === LIST_KEYS.id) refuseCall(`${target.machine} has no method ${target.method}`);
+      if (operation.kind === 'cmd' && this.#frame.kind !== 'command')
+        refuseCall(`${where} is a command, which no ${this.#frame.kind} may call`);
+      checkEntityKey(target.machine, key);
+      assertReachesEntity(this.#frame, bound.machine, key);
+      const { codec } = this.#group;
+      const copyArguments = (): readonly unknown[] =>
+        checkArguments(operation, bound.types, [key, ...args.map((arg) => copyValue(codec, arg))], where);
+      // A query may change its arguments, and then run again.
+      const unused = [copyArguments()];
+      const readArguments = (): readonly unknown[] => unused.pop() ?? copyArguments();
+      return this.#request({ action: 'call', bound, key, readArguments }, target);
+    });
+  }
+
+  exists(machine: string, key: unknown): boolean {
+    return this.#guard(() => {
+      const { instances, machine: receiver } = this.#group.receivers.findAny(this.#frame, machine);
+      checkEntityKey(machine, key);
+      assertReachesEntity(this.#frame, receiver, key);
+      this.#group.live.dependOnEntity(receiver.id, key);
+      const change = this.#findChange(receiver, key);
+      if (change && change !== this.#attempt?.first) return !change.command.isDestroyed;
+      const isRoot = isSameInstance(this.#root.machine, receiver, key);
+      // The visit of the root is not kept, because the root has its own place in the cache.
+      return (isRoot ? instances.keys!.visit(key) : this.#visit({ instances, machine: receiver }, key))
+        .exists;
+    });
+  }
+
+  list(target: RefTarget, range: unknown): unknown {
+    return this.#guard(() => {
+      const { codec } = this.#group;
+      const bound = this.#findIndex(target);
+      checkIndexRange(range, bound.where);
+      const copy = codec.decode(codec.encode(range)) as IndexRange;
+      checkArguments(bound.operation, bound.types, [copy], bound.where);
+      return this.#requestIndex('list', bound, copy, target);
+    });
+  }
+
+  count(target: RefTarget, prefix: unknown): number {
+    return this.#guard(() => {
+      const range = { prefix: copyValue(this.#group.codec, prefix), limit: 1 } as IndexRange;
+      return this.#requestIndex('count', this.#findIndex(target), range, target) as number;
+    });
+  }
+
+  runPart(part: NestedPart): unknown {
+    const { isInRule, kind } = part;
+    const request = toRequest(this.#group.codec, part);
+    const outer = this.#frame;
+    // A part may run again without the rule that has called it.
+    this.#frame = { ...outer, isInRule };
+    try {
+      return kind === 'check' ? this.#findRefusal(request) : this.#perform(request);
+    } finally {
+      this.#frame = outer;
+    }
+  }
+
+  #createSources(create: typeof createQuerySources): Sources {
+    const { live, readClock, time } = this.#group;
+    if (this.#root.isLogged) return create(time, this);
+    if (live.run) return live.run.observe(create(live.run.timeMs, this));
+    this.#timeMs ??= readClock();
+    return create(this.#timeMs, this);
+  }
+
+  #runAsCaller<Result>(work: () => Result): Result {
+    return new QueryCaller(this.principal, this.#group.live.run).run(work);
+  }
+
+  #refuseAtLimit(problem: string): never {
+    const { run } = this.#group.live;
+    if (run) run.hasReachedLimit = true;
+    refuseCall(problem);
+  }
+
+  /** Keeps the error of a nested call, as a copy that shares no object with the receiver. */
+  #guard<Result>(work: () => Result): Result {
+    if (this.#isDoomed) throw this.#failure;
+    const { obstacles } = this.#root;
+    if (obstacles) obstacles.dependsOnOthers = true;
+    try {
+      const { maxDepth } = this.#group.semantics.nestedCalls;
+      if (this.#frame.depth >= maxDepth)
+        this.#refuseAtLimit(`calls may nest ${maxDepth} levels deep; flatten them`);
+      const earlierFailure = this.#failure;
+      const result = work();
+      // An error that the receiver has caught must not affect its caller.
+      if (!this.#isDoomed) this.#failure = earlierFailure;
+      return result;
+    } catch (thrown) {
+      rethrowFault(thrown);
+      if (thrown === ABORTED) throw thrown;
+      // The error of a table whose index is being built arrives as the cause of a rejection.
+      const reason = hasCode(thrown, 'CommandRejected') ? (thrown as Error).cause : thrown;
+      // A timer or message then waits instead of failing.
+      if (obstacles && hasCode(reason, 'Unavailable'))
+        obstacles.transientError ??= DecoraftError.from(reason);
+      const isKnown = thrown === this.#failure;
+      const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown);
+      if (!this.#isDoomed) this.#failure = error;
+      throw error;
+    }
+  }
+
+  #requestIndex(
+    action: 'list' | 'count',
+    bound: BoundOperation,
+    range: IndexRange,
+    target: RefTarget,
+  ): unknown {
+    assertReachesIndex(this.#frame, bound, range.prefix);
+    return this.#request({ action, bound, key: undefined, readArguments: () => [range] }, target);
+  }
+
+  #request(request: Request, { isGuarded }: RefTarget): unknown {
+    const { codec, features, live } = this.#group;
+    const { guard } = features;
+    const { isInRule } = this.#frame;
+    // A rule reads without checks, because rules that depend on each other would never end.
+    const needsCheck =
+      isGuarded &&
+      !isInRule &&
+      guard?.admitsEverybody(toAccessRequest(request, request.bound.machine)) === false;
+    if (!live.run?.sharesParts || live.run.hasReachedLimit) {
+      if (needsCheck) this.#checkAccess(request);
+      return this.#perform(request);
+    }
+    const args = encodeArguments(codec, request);
+    if (needsCheck) {
+      // The rule of an entity does not see the arguments.
+      const check = toPart('check', request, request.key === undefined ? args : '', isInRule);
+      const refusal = copyAgain(codec, live.run.use(check, this)) as Refusal | undefined;
+      if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
+    }
+    return copyAgain(codec, live.run.use(toPart('nested', request, args, isInRule), this));
+  }
+
+  #checkAccess(request: Request): void {
+    const { bound, key } = request;
+    const machine = key === undefined ? bound.machine : this.#findEntity(bound, key);
+    this.#group.features.guard!.check(toAccessRequest(request, machine), this);
+  }
+
+  #findRefusal(request: Request): Refusal | undefined {
+    try {
+      this.#checkAccess(request);
+      return undefined;
+    } catch (thrown) {
+      if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
+      return { message: getErrorMessageWithoutCode(thrown), data: DecoraftError.from(thrown).data };
+    }
+  }
+
+  #perform({ action, bound, key, readArguments }: Request): unknown {
+    if (key !== undefined) return this.#invoke(bound, key, readArguments);
+    const range = readArguments()[0] as IndexRange;
+    const index = this.#openIndex(bound);
+    if (action === 'count') return index.count(range);
+    return mergePages(index.readPages(range), range, (value) => this.#group.codec.decode(value));
+  }
+
+  #invoke(bound: BoundOperation, key: string, readArguments: () => readonly unknown[]): unknown {
+    const args = readArguments();
+    const isCommand = bound.operation.kind === 'cmd';
+    const known = this.#findChange(bound.machine, key);
+    const machine = known?.command.machine ?? this.#wake(bound, key);
+    const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
+    const unused = [args];
+    const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? readArguments());
+    try {
+      return runInRealm(findRealm(machine.instance), getSources(), () =>
+        isCommand ? this.#runCommand(change!, invoke) : this.#runNestedQuery(machine, bound.where, invoke),
+      );
+    } catch (thrown) {
+      change?.fields.log?.noteError(thrown);
+      throw thrown;
+    }
+  }
+
+  #admitCommand(
+    bound: BoundOperation,
+    key: string,
+    args: readonly unknown[],
+    known: Change | undefined,
+  ): Change {
+    const { codec, semantics } = this.#group;
+    const attempt = this.#attempt!;
+    const name = `${bound.machine.name}[${JSON.stringify(key)}]`;
+    // Its method may hold a value that it has read, and would then overwrite the change.
+    if (known && this.#isRunning(known))
+      refuseCall(`${name} is still running a command, and takes no second one; call its method on this`);
+    if (known?.command.isDestroyed) refuseCall(`this command has destroyed ${name}`);
+    if (known) return known;
+    const { maxChanged } = semantics.nestedCalls;
+    if (attempt.changes.length > maxChanged)
+      refuseCall(`one command may change ${maxChanged} other entities; continue with this.schedule(0, …)`);
+    return attempt.join(this.#visit(bound, key), { method: bound, key, args: codec.encode(args) });
+  }
+
+  #isRunning({ command }: Change): boolean {
+    let frame: Frame | undefined = this.#frame;
+    while (frame && !(frame.kind === 'command' && frame.machine === command.machine)) frame = frame.outer;
+    return frame !== undefined;
+  }
+
+  #runCommand({ command, participant }: Change, invoke: (self: StateMachine) => unknown): unknown {
+    const { machine } = command;
+    setRunning(machine.instance, command);
+    const result = this.#enter('command', machine, () =>
+      this.runMethod(() => copyValue(this.#group.codec, invoke(machine.instance))),
+    );
+    setRunning(machine.instance, undefined);
+    participant.inspect?.(command);
+    return result;
+  }
+
+  #runNestedQuery(
+    machine: RegisteredMachine,
+    where: string,
+    invoke: (self: StateMachine) => unknown,
+  ): unknown {
+    const query: InstanceReader<unknown> = (self, run) =>
+      this.runMethod(() => copyValue(this.#group.codec, run.unwrapResult(invoke(self))));
+    return this.#runAsCaller(() => this.#enter('query', machine, () => this.#read(machine, where, query)));
+  }
+
+  #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
+    return readInstance(machine, where, this.#group.live.observe(machine), read);
+  }
+
+  /** Runs code of an instance in a new frame, with its tables. */
+  #enter<Result>(
+    kind: Frame['kind'],
+    machine: RegisteredMachine,
+    work: () => Result,
+    partition?: string,
+  ): Result {
+    const outer = this.#frame;
+    const open = this.#findChange(machine, machine.key)?.command.tables ?? this.#group.tables.open(machine);
+    const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
+    const isInRule = outer.isInRule || kind === 'access rule';
+    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, isInRule, partition };
+    try {
+      return open ? open.run(machine.instance, work) : work();
+    } finally {
+      this.#frame = outer;
+    }
+  }
+
+  #findChange(machine: RegisteredMachine, key: string | undefined): Change | undefined {
+    return this.#attempt?.changes.find(({ command }) => isSameInstance(command.machine, machine, key));
+  }
+
+  #findEntity(bound: BoundOperation, key: string): RegisteredMachine {
+    return this.#findChange(bound.machine, key)?.command.machine ?? this.#wake(bound, key);
+  }
+
+  #wake(bound: BoundOperation, key: string): RegisteredMachine {
+    const { isLogged, machine: root, obstacles } = this.#root;
+    this.#group.live.dependOnEntity(bound.machine.id, key);
+    if (isSameInstance(root, bound.machine, key)) return root;
+    const visit = this.#visit(bound, key);
+    // The next release may be able to wake it, so a timer or message waits.
+    const machine = obstacles ? obstacles.demand(() => visit.wake()) : visit.wake();
+    if (isLogged) machine.pending.reset(machine.instance);
+    return machine;
+  }
+
+  #visit({ instances, machine }: Pick<BoundOperation, 'instances' | 'machine'>, key: string): Visit {
+    this.#visits ??= new Map();
+    const address = `${machine.id}/${key}`;
+    const known = this.#visits.get(address);
+    if (known) return known;
+    const { maxRead } = this.#group.semantics.nestedCalls;
+    if (this.#visits.size >= maxRead)
+      this.#refuseAtLimit(`one call may read ${maxRead} other entities; read a page at a time`);
+    const visit = instances.keys!.visit(key);
+    this.#visits.set(address, visit);
+    return visit;
+  }
+
+  #findIndex(target: RefTarget): BoundOperation {
+    const bound = this.#group.receivers.findOperation(this.#frame, target);
+    if (!isIndex(bound.operation)) refuseCall(`${bound.where} is not an index; pass the key of an entity`);
+    return bound;
+  }
+
+  /** The index shows the commands that have returned within this attempt. Running ones still have their old entries. */
+  #openIndex(bound: BoundOperation) {
+    const { indexes } = this.#group;
+    const { id } = bound.machine;
+    const pending: PendingEntries[] = [];
+    for (const change of this.#attempt?.changes ?? []) {
+      const isVisible = change.command.machine.id === id && !this.#isRunning(change);
+      if (isVisible) pending.push(change.participant.getEntries!());
+    }
+    return indexes.machines.get(id)!.open(bound.name, bound.where, pending);
+  }
+}
+
+function createRootFrame({ isLogged, machine, obstacles }: Root): Frame {
+  const kind = obstacles ? 'command' : 'query';
+  return { machine, isLogged, kind, outer: undefined, depth: 0, isInRule: false, partition: undefined };
+}
+
+const isSameInstance = (
+  instance: RegisteredMachine,
+  { id }: RegisteredMachine,
+  key: string | undefined,
+): boolean => instance.id === id && instance.key === key;

@@ -1,0 +1,150 @@
+/**
+ * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint
+ * from just before that command. Both methods give the same state.
+ */
+import { rethrowFault } from '../../base/index.js';
+import type { Digest } from '../fields/digest.js';
+import { adoptState } from '../fields/machine-state.js';
+import { Checkpoint, type WriteObserver } from '../fields/object-graph.js';
+import { UndoLog } from '../fields/undo-log.js';
+import { digestFields } from '../fields/value-digest.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { CopyOnWrite } from '../replica/execution/machine-views.js';
+import type { CommandMeter } from '../replica/registry/seams.js';
+import type { RunningCommand } from '../replica/execution/running-command.js';
+import type { WriteSet } from '../replica/live/reads.js';
+
+/** The parts of a node that follow the changes of a single machine. */
+export interface ChangeObservers {
+  /** Set if the machine has live queries. */
+  readonly writes?: WriteSet | undefined;
+  /** Set while a snapshot reads the machine. */
+  readonly views?: CopyOnWrite | undefined;
+  /** Set if a user pays for the fields. It may refuse the command. */
+  readonly meter?: CommandMeter | undefined;
+  /** Set in place of the meter, if the command will be undone. */
+  readonly rehearsal?: WriteObserver;
+}
+
+/** The fields of one instance during one attempt. The methods are in the order of their calls. */
+export interface ProtectedFields {
+  /** `undefined` unless an undo log records the changes. */
+  readonly log?: UndoLog;
+  /** Must precede the first change. */
+  open(): void;
+  /** Checks and copies the stored values. Throws for a value that is not data. */
+  prepare(command: RunningCommand): void;
+  /** Makes the changes final. Cannot fail. */
+  commit(): void;
+  /** Adds the stored values to a digest. */
+  addChangesTo(digest: Digest): void;
+  /** May take the place of any step, but must not follow {@link commit}. */
+  rollBack(): void;
+}
+
+/** For Decoraft's own machines without rollback, and for copies. */
+export const UNPROTECTED: ProtectedFields = {
+  open() {},
+  prepare() {},
+  commit() {},
+  addChangesTo() {},
+  rollBack() {},
+};
+
+export class LoggedFields implements ProtectedFields {
+  readonly log: UndoLog;
+  readonly #observers: ChangeObservers;
+
+  constructor(machine: RegisteredMachine, observers: ChangeObservers) {
+    const { meter, rehearsal, views, writes } = observers;
+    this.log = new UndoLog(
+      machine,
+      combineObservers(combineObservers(writes, views), meter?.observer ?? rehearsal),
+    );
+    this.#observers = observers;
+  }
+
+  open(): void {
+    const { writes } = this.#observers;
+    if (writes) writes.isComplete = true;
+    this.log.open();
+  }
+
+  prepare(command: RunningCommand): void {
+    if (!this.log.isAborted) this.#observers.meter?.verify(command, this.log);
+    this.log.prepare();
+  }
+
+  commit(): void {
+    this.log.commit();
+  }
+
+  addChangesTo(digest: Digest): void {
+    this.log.addWritesTo(digest);
+  }
+
+  rollBack(): void {
+    this.log.rollBack();
+  }
+}
+
+/** For a command whose changes the undo log cannot record. Costs two copies of the state. */
+export class CheckpointedFields implements ProtectedFields {
+  readonly #machine: RegisteredMachine;
+  readonly #meter: ChangeObservers['meter'];
+  readonly #checkpoint: Checkpoint;
+
+  constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers) {
+    if (writes) writes.isComplete = false;
+    views?.settle();
+    meter?.beforeCheckpoint();
+    machine.onGrowth?.(Infinity);
+    this.#machine = machine;
+    this.#meter = meter;
+    this.#checkpoint = new Checkpoint(machine.instance);
+    rethrowFault();
+  }
+
+  open(): void {}
+
+  prepare(command: RunningCommand): void {
+    this.#meter?.verify(command);
+    adoptState(this.#machine, `${this.#machine.name}.${command.invocation.method.name}`);
+  }
+
+  commit(): void {}
+
+  addChangesTo(digest: Digest): void {
+    digestFields(digest, this.#machine);
+  }
+
+  rollBack(): void {
+    this.#checkpoint.restore();
+  }
+}
+
+/** Passes the changes of a command to both observers. */
+function combineObservers(
+  one: WriteObserver | undefined,
+  other: WriteObserver | undefined,
+): WriteObserver | undefined {
+  if (!one || !other) return one ?? other;
+  const observers = [one, other];
+  return {
+    write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
+    replace: (removed, added) => observers.forEach((observer) => observer.replace?.(removed, added)),
+    expose: (value) => observers.forEach((observer) => observer.expose(value)),
+  };
+}
+
+/** Calls `run` once and returns a function that repeats its result or error. */
+export function memoizeOutcome<Result>(run: () => Result): () => Result {
+  try {
+    const result = run();
+    return () => result;
+  } catch (thrown) {
+    return () => {
+      throw thrown;
+    };
+  }
+}

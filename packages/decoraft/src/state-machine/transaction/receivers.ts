@@ -1,0 +1,98 @@
+/** Finds the operations that `ref` names, in the active releases of their machines. */
+import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import {
+  createBuildingError,
+  hasPartitions,
+  isSystemMachine,
+  isWorkflow,
+  LIST_KEYS,
+  machineId,
+  type OperationId,
+  operationId,
+} from '../../protocol/index.js';
+import type { RefTarget } from '../realm/sources.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { MachineRegistry } from '../replica/registry/machine-registry.js';
+import type { BoundOperation } from '../replica/registry/operation.js';
+import type { Features } from '../replica/registry/seams.js';
+import type { MachineDispatcher } from '../replica/registry/machine-dispatcher.js';
+
+interface ReceiverGroup {
+  readonly machines: MachineRegistry;
+  readonly dispatcher: MachineDispatcher;
+  readonly features: Pick<Features, 'ownership'>;
+}
+
+/** The code that makes a call. */
+export interface Origin {
+  readonly machine: RegisteredMachine;
+  /** Whether the result can affect the replicated state, so that all replicas must find the same code. */
+  readonly isLogged: boolean;
+}
+
+export function refuseCall(problem: string): never {
+  throw new DecoraftError('InvalidArgument', `ref: ${problem}`);
+}
+
+export class Receivers {
+  readonly #group: ReceiverGroup;
+  /** The operations that were found since the last activation, by caller, receiver and method. */
+  readonly #found = new Map<string, BoundOperation>();
+
+  constructor(group: ReceiverGroup) {
+    this.#group = group;
+    group.machines.activations.onChange(() => this.#found.clear());
+  }
+
+  /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
+  findOperation(origin: Origin, target: RefTarget): BoundOperation {
+    const { features } = this.#group;
+    if (features.ownership.hasNeighbours && !hasPartitions(origin.machine.table))
+      refuseCall('this group is split; send a message instead');
+    const id = `${origin.isLogged} ${origin.machine.id} ${target.method} ${target.machine}`;
+    const bound = this.#found.get(id) ?? this.#bind(origin, target);
+    this.#found.set(id, bound);
+    return bound;
+  }
+
+  /** Returns an operation that each class of entities has. Throws like {@link findOperation}. */
+  findAny(origin: Origin, machine: string): BoundOperation {
+    return this.findOperation(origin, { machine, method: LIST_KEYS.name, isGuarded: false });
+  }
+
+  #bind(origin: Origin, { machine: name, method }: RefTarget): BoundOperation {
+    const receiver = this.#findMachine(origin, name);
+    if (!receiver.entityOptions || isWorkflow(receiver.table))
+      refuseCall(`${name} is a ${receiver.entityOptions ? 'workflow' : 'single machine'}; send it a message`);
+    assertSameRelease(origin.machine, receiver);
+    const operation = receiver.operations.get(operationId(method));
+    if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);
+    const call = { machine: receiver.id, operation: operation.id as OperationId, args: NO_BYTES };
+    return this.#group.dispatcher.resolve(operation.kind, call);
+  }
+
+  /** A query needs no activation: a new machine has its initial state until then. */
+  #findMachine({ isLogged }: Origin, name: string): RegisteredMachine {
+    const { machines } = this.#group;
+    if (typeof name !== 'string') refuseCall(`the name of the machine must be a string, got ${typeof name}`);
+    machines.assertNameNotRemoved(name);
+    const hash = machineId(name);
+    const id = isLogged ? machines.activations.ofName(hash)?.activated.machine : machines.translateId(hash);
+    const machine = id === undefined || isSystemMachine(id) ? undefined : machines.find(id);
+    if (machine) return machine.active;
+    const problem = `the group runs no machine ${name}; check the name, and that all nodes register it`;
+    if (!isLogged) refuseCall(problem);
+    if (machines.find(hash)) machines.missedReceivers.add(hash);
+    throw createBuildingError(`ref: ${problem}`);
+  }
+}
+
+/** A class that a release adds can run although its application has not switched yet, or is rolled back. */
+function assertSameRelease(caller: RegisteredMachine, receiver: RegisteredMachine): void {
+  const own = caller.table.code;
+  const other = receiver.table.code;
+  if (own?.application === undefined || own.application !== other?.application || own.id === other.id) return;
+  throw createBuildingError(
+    `ref: ${caller.name} and ${receiver.name} run different releases of ${own.application}; deploy one that has both`,
+  );
+}
