@@ -1,6 +1,6 @@
 import type { Clock } from '../base/index.js';
 
-/** The part of one piece of work above this time is an overrun. */
+/** A longer piece of work is an overrun. */
 const OVERRUN_MS = 10;
 /** A call that starts this early in the slice after an overrun has waited for that overrun. */
 const WAITED_WITHIN_MS = 10;
@@ -15,7 +15,7 @@ export interface Overrun {
   readonly source: unknown;
   /** Absent for the work of `WorkScheduler.runRequested`. */
   readonly kind: string | number | undefined;
-  readonly excessMs: number;
+  readonly durationMs: number;
   readonly endMs: number;
 }
 
@@ -44,14 +44,17 @@ export class Overruns {
   }
 
   recordWork(source: unknown, kind: Overrun['kind'], durationMs: number, endMs: number): void {
-    const competitorMs = source === this.#lastCaller ? this.#otherCallMs : this.#lastCallMs;
-    if (endMs - durationMs - competitorMs <= COMPETES_MS)
-      this.onWaitedFor?.({ source, kind, excessMs: Math.min(durationMs, OVERRUN_MS), endMs });
-    if (durationMs <= OVERRUN_MS) return;
-    this.#unreported = { source, kind, excessMs: durationMs - OVERRUN_MS, endMs };
+    const piece = { source, kind, durationMs, endMs };
+    if (durationMs <= OVERRUN_MS) return this.#recordShort(piece);
+    this.#unreported = piece;
     this.#resumedMs = Infinity;
     this.#recent.push(this.#unreported);
     while (this.#recent[0]!.endMs < endMs - MEMORY_MS) this.#recent.shift();
+  }
+
+  #recordShort(piece: Overrun): void {
+    const competitorMs = piece.source === this.#lastCaller ? this.#otherCallMs : this.#lastCallMs;
+    if (piece.endMs - piece.durationMs - competitorMs <= COMPETES_MS) this.onWaitedFor?.(piece);
   }
 
   recordSlice(): void {
@@ -66,8 +69,8 @@ export class Overruns {
     const overrun = this.#unreported;
     if (!overrun) return;
     const hasWaited = this.#lastCallMs - this.#resumedMs <= WAITED_WITHIN_MS;
-    const isAsHeavy = ({ excessMs, source }: Overrun): boolean =>
-      source === caller && excessMs * LIGHTER_FACTOR >= overrun.excessMs;
+    const isAsHeavy = ({ durationMs, source }: Overrun): boolean =>
+      source === caller && durationMs * LIGHTER_FACTOR >= overrun.durationMs;
     if (hasWaited && this.#recent.some(isAsHeavy)) return;
     this.#unreported = undefined;
     if (hasWaited) this.onWaitedFor?.(overrun);

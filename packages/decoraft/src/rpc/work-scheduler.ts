@@ -11,7 +11,7 @@
  * the time by the rules of `fair-queue.ts`.
  *
  * No order helps against one long call, because work cannot be interrupted. A user pays for such an *overrun* from its
- * quota, but only if a lighter caller has waited for it: see `overruns.ts`.
+ * quota, but only if it has delayed another caller: see `overruns.ts`.
  *
  * Committed entries do not wait here, because they can be neither refused nor reordered: see `LogBudget` of `host/`.
  */

@@ -200,8 +200,8 @@ export class Account {
   readonly #scope: AccountScope;
   readonly #held = new Map<Resource, number>();
   readonly #debt = new WorkDebt();
-  /** For work that others may have caused, such as the later runs of live queries. It delays no request. */
-  #backgroundDebt: WorkDebt | undefined;
+  /** For work that others may have caused, such as the later runs of live queries. Each only delays its kind. */
+  readonly #backgroundDebts = new Map<Overrun['kind'], WorkDebt>();
   /** The time at which all logged bytes are paid for. */
   #logPaidMs = -Infinity;
   readonly #pausedUntilMs = { acknowledgements: -Infinity, steps: -Infinity, turns: -Infinity };
@@ -223,7 +223,8 @@ export class Account {
 
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
-    const paidMs = Math.max(this.#debt.endMs, this.#backgroundDebt?.endMs ?? -Infinity, this.#logPaidMs);
+    const debts = [this.#debt, ...this.#backgroundDebts.values()];
+    const paidMs = Math.max(this.#logPaidMs, ...debts.map(({ endMs }) => endMs));
     return this.#held.size === 0 && this.logger.isIdle && paidMs <= this.#clock.monotonicMs();
   }
 
@@ -322,13 +323,14 @@ export class Account {
     };
   }
 
-  /** Spends an overrun for which a lighter caller has waited. */
-  spendOverrun({ excessMs, kind }: Overrun): void {
+  /** Spends work that has delayed another caller. */
+  spendOverrun({ durationMs, kind }: Overrun): void {
     const nowMs = this.#clock.monotonicMs();
-    if (kind === undefined) return this.#debt.addMeasured(excessMs, this.quotas, nowMs);
-    this.#backgroundDebt ??= new WorkDebt();
-    this.#backgroundDebt.addMeasured(excessMs, this.quotas, nowMs);
-    const delayMs = this.#backgroundDebt.getDelayMs(nowMs);
+    if (kind === undefined) return this.#debt.addMeasured(durationMs, this.quotas, nowMs);
+    const debt = this.#backgroundDebts.get(kind) ?? new WorkDebt();
+    this.#backgroundDebts.set(kind, debt);
+    debt.addMeasured(durationMs, this.quotas, nowMs);
+    const delayMs = debt.getDelayMs(nowMs);
     this.#scope.scheduler.pause(kind, this.id, delayMs);
     this.#logDelay(delayMs, kind);
   }
