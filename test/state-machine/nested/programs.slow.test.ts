@@ -75,9 +75,7 @@ function runEndlessly(replica: Replica, machine: Kind, key: string, steps: reado
   };
   calls.supervisor = { runLocal: supervisor.runLocal.bind(supervisor), runLogged };
   const invocation = dispatcher.resolve('cmd', call).toInvocation(call.args);
-  expect(() => commands.execute(invocation, commands.createTransaction(commands.nextPosition()))).toThrow(
-    'stopped',
-  );
+  expect(() => commands.execute(invocation, commands.nextPosition())).toThrow('stopped');
   calls.supervisor = supervisor;
   return wasStopped;
 }

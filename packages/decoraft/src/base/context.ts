@@ -1,5 +1,4 @@
 import { DecoraftError } from './errors.js';
-import { runUserCode } from './sandbox.js';
 
 /**
  * A value that code can read without receiving it as a parameter, for as long as a {@link run} lasts. Created
@@ -11,7 +10,7 @@ export interface ContextVariable<Value> {
   /**
    * Returns the value of the innermost enclosing {@link run}, or the default.
    *
-   * @throws DecoraftError `InvalidArgument` inside {@link forbidContext}, which is where commands and queries
+   * @throws DecoraftError `InvalidArgument` inside a {@link ForbiddenScope}, which is where commands and queries
    *   run.
    */
   get(): Value;
@@ -99,9 +98,11 @@ function createAsyncContextStorage(): ContextStorage | undefined {
 /** Created on first use: an `AsyncLocalStorage` costs nothing before its first `run`. */
 let processStorage: ContextStorage | undefined;
 
-/** A running {@link forbidContext}. Its storage is created when the code inside sets a variable. */
-interface ForbiddenScope {
+/** Synchronous code that must behave the same on every node. It can only read the variables that it has set itself. */
+export interface ForbiddenScope {
+  /** Names the code in errors. */
   readonly where: string;
+  /** Created when the code sets a variable. */
   storage: ContextStorage | undefined;
 }
 
@@ -160,21 +161,11 @@ class StoredContextVariable<Value> implements ContextVariable<Value> {
   }
 }
 
-/**
- * Runs code that must behave the same on every node. It can only read context variables that it has set
- * itself; reading any other always throws. Synchronous, and cheap enough to wrap every command. The code may be
- * stopped: see `runUserCode`.
- *
- * @param where Names the running code in the error: `a command`.
- */
-export function forbidContext<Result>(where: string, callback: () => Result): Result {
-  const outer = forbiddenScope;
-  forbiddenScope = { where, storage: undefined };
-  try {
-    return runUserCode(callback);
-  } finally {
-    forbiddenScope = outer;
-  }
+/** Enters or leaves a scope. Returns the previous one. */
+export function exchangeForbiddenScope(scope: ForbiddenScope | undefined): ForbiddenScope | undefined {
+  const previous = forbiddenScope;
+  forbiddenScope = scope;
+  return previous;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { captureContext, contextVariable, forbidContext } from '../../src/base/index.js';
+import { captureContext, contextVariable } from '../../src/base/index.js';
+import { runPure } from '../../src/state-machine/index.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 0));
 
@@ -109,9 +110,11 @@ describe('captured bindings', () => {
 });
 
 describe('deterministic code', () => {
+  const runNamed = <Result>(where: string, code: () => Result): Result => runPure(undefined, code, where);
+
   it('can read neither a binding of its caller nor a default', () => {
     const request = contextVariable('none', 'REQUEST');
-    const read = (): string => forbidContext('users.set', () => request.get());
+    const read = (): string => runNamed('users.set', () => request.get());
     const message = 'InvalidArgument: REQUEST cannot be read in users.set: its value differs between nodes';
     expect(read).toThrow(message);
     expect(() => request.run('x', read)).toThrow(message);
@@ -120,10 +123,10 @@ describe('deterministic code', () => {
 
   it('can read its own bindings, only within their scope', () => {
     const request = contextVariable('none');
-    forbidContext('users.set', () => {
+    runNamed('users.set', () => {
       expect(request.run('inner', () => request.get())).toBe('inner');
       expect(() => request.get()).toThrow('InvalidArgument');
-      forbidContext('another', () => expect(() => request.get()).toThrow('another'));
+      runNamed('another', () => expect(() => request.get()).toThrow('another'));
       expect(() => request.get()).toThrow('users.set');
     });
     expect(request.get()).toBe('none');

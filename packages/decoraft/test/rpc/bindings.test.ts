@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { contextVariable, CALL_METADATA, forbidContext } from '../../src/base/index.js';
+import { contextVariable, CALL_METADATA } from '../../src/base/index.js';
 import {
   callFunction,
   memoryNetwork,
@@ -10,6 +10,7 @@ import {
 } from '../../src/rpc/index.js';
 import { RpcServer, type ServerInterceptor } from '../../src/rpc/server/index.js';
 import { bytes, oneWay, Rig, stream, turn, unary, until } from './support/rig.js';
+import { runPure } from '../../src/state-machine/index.js';
 
 const tenant = (): string | undefined => CALL_METADATA.get()['tenant'];
 
@@ -122,5 +123,5 @@ test('bindings of a server apply to handlers and interceptors, but not to servic
 });
 
 test('cannot be read in code that must be deterministic', () => {
-  expect(() => forbidContext('users.set', tenant)).toThrow(/CALL_METADATA cannot be read in users.set/);
+  expect(() => runPure(undefined, tenant, 'users.set')).toThrow(/CALL_METADATA cannot be read in users.set/);
 });

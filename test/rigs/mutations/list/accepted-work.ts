@@ -52,8 +52,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: single machines are not charged',
     test: 'test/rpc/security/ledger.test.ts',
-    file: 'packages/decoraft/src/state-machine/transaction/transaction.ts',
-    find: 'this.#meter?.commit(first.command);',
+    file: 'packages/decoraft/src/state-machine/transaction/commit.ts',
+    find: 'meter?.commit(tables?.addedBytes ?? 0);',
     replace: '',
   },
   {

@@ -113,8 +113,8 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'all events of a command have the same position',
     point: 'C41',
     focus: 'common',
-    file: 'packages/decoraft/src/state-machine/replica/execution/running-command.ts',
-    find: 'this.position.ordinals.next + this.eventCount +',
+    file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
+    find: 'position.ordinals.next + changes.eventCount +',
     replace: '',
   },
   {

@@ -40,9 +40,10 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: a refused command keeps its index entries',
     test: 'test/state-machine/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/state-machine/store/entities/entity-change.ts',
-    find: 'this.#charge?.verify(',
-    replace: 'this.#entity.header.entries = this.#entries; this.#charge?.verify(',
+    file: 'packages/decoraft/src/state-machine/transaction/commit.ts',
+    find: 'change.hasFinalFields = true;',
+    replace:
+      'change.hasFinalFields = true; if (record) record.stored.entity.header.entries = record.entries;',
   },
   {
     name: 'indexes: an entity that a new index cannot cover refuses all commands',

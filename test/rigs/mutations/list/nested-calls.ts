@@ -11,9 +11,9 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: a receiver keeps the fields of a failed transaction',
     test: CALLS,
-    file: `${MACHINE}/transaction/attempt.ts`,
-    find: 'if (!change.isSettled) change.fields.rollBack();',
-    replace: 'if (!change.isSettled && change === this.first) change.fields.rollBack();',
+    file: `${MACHINE}/transaction/commit.ts`,
+    find: 'record } of instances) {',
+    replace: 'record } of instances.slice(0, 1)) {',
   },
   {
     name: 'nested calls: a caught failure commits',
@@ -54,7 +54,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: each call wakes its own copy of an entity',
     test: CALLS,
     file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'known?.command.machine ?? this.#wake(bound, key);',
+    find: 'known?.machine ?? this.#wake(bound, key);',
     replace: 'bound.instances.keys!.visit(key).wake();',
   },
   {
@@ -68,8 +68,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: the determinism check changes receivers twice',
     test: PROGRAMS,
     file: `${MACHINE}/transaction/transaction.ts`,
-    find: 'changes.length === 1 && !hasFailedLate',
-    replace: '!hasFailedLate',
+    find: 'this.changes.instances.length === 1 && ',
+    replace: '',
   },
   {
     name: 'nested calls: a live join misses the entities that it has read',
@@ -102,7 +102,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: only the first entity is checked for unique keys',
     test: 'test/state-machine/indexes/constraints.test.ts',
-    file: `${MACHINE}/store/entities/entity-change.ts`,
+    file: `${MACHINE}/transaction/records.ts`,
     find: 'indexer.assertUnique(entries, ',
     replace: 'indexer.assertUnique(entries.slice(0, 1), ',
   },

@@ -6,10 +6,10 @@ const FOLDER = 'packages/decoraft/src/state-machine/store/tables';
 export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
-    file: 'packages/decoraft/src/state-machine/transaction/attempt.ts',
-    find: 'const tables = group.tables.open(participant.machine, obstacles, totals);',
+    file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
+    find: 'this.tables = group.tables.open(original, obstacles, totals);',
     replace:
-      'const tables = (obstacles.tables ??= group.tables.open(participant.machine, obstacles, totals));',
+      'this.tables = obstacles[original.id + original.name + original.key] ??= group.tables.open(original, obstacles, totals);',
     test: 'test/state-machine/tables/tables.test.ts',
   },
   {

@@ -233,14 +233,14 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a rule of access does not see commands',
     test,
-    file: 'packages/decoraft/src/state-machine/transaction/transaction.ts',
+    file: 'packages/decoraft/src/state-machine/transaction/command.ts',
     find: "(cause === 'client') guard",
     replace: "(cause === 'session-end') guard",
   },
   {
     name: 'a subscriber keeps its stream when it loses access',
     test,
-    file: `${CALLS}/run-command.ts`,
+    file: 'packages/decoraft/src/state-machine/transaction/commit.ts',
     find: 'guard!.changed(changed.machine);',
     replace: '',
   },

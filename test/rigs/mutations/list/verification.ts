@@ -149,8 +149,8 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'healing: a constructor that differs counts as damage',
-    file: `${SOURCES}/state-machine/transaction/attempt.ts`,
-    find: ' || participant.hasNewFields',
+    file: `${SOURCES}/state-machine/transaction/transaction.ts`,
+    find: ' || record?.hasNewFields',
     replace: '',
     test: 'test/host/verification/digest.test.ts',
   },

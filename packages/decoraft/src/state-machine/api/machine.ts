@@ -10,7 +10,8 @@ import {
 import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
 import { type ClassOf, completeAddress, type InstanceOf, type MachineAddress } from './names.js';
-import { findQueryContext } from './query-context.js';
+import { QUERY_CONTEXT } from './query-context.js';
+import { getContext } from '../realm/context.js';
 
 /** Types that {@link DeepMutable} does not descend into. */
 type Opaque =
@@ -150,14 +151,12 @@ export function setKey(machine: StateMachine, key: string): void {
   Object.defineProperty(machine, 'key', { value: key });
 }
 
-/**
- * Makes the context and timers of a command available to its machine, or removes them. Assigned in the static
- * block of the class, because only the class can access its private field.
- */
-export let setRunning: (machine: StateMachine, running: Running | undefined) => void;
-
 /** @throws DecoraftError `InvalidArgument` outside of a command. Its message names `member`. */
-export let getRunning: (machine: StateMachine, member: string) => Running;
+export function getRunning(machine: StateMachine, member: string): Running {
+  const { command, instance } = getContext();
+  if (command && instance === machine) return command as Running;
+  throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
+}
 
 /** See {@link constructOn}. */
 let substitute: StateMachine | undefined;
@@ -334,20 +333,6 @@ export abstract class StateMachine {
    */
   declare protected readonly key: string;
 
-  /** A `#` field, so that it is not part of the machine's state. */
-  #running: Running | undefined;
-
-  static {
-    setRunning = (machine, running) => {
-      machine.#running = running;
-    };
-    getRunning = (machine, member) => {
-      // In a query, a rule or an index, `this` is a read-only view, which lacks the field.
-      if (#running in machine && machine.#running) return machine.#running;
-      throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
-    };
-  }
-
   constructor() {
     if (!substitute || Object.getPrototypeOf(substitute) !== new.target.prototype) return this;
     const self = substitute;
@@ -363,7 +348,7 @@ export abstract class StateMachine {
    * @throws DecoraftError `InvalidArgument` anywhere else.
    */
   protected get context(): CommandContext {
-    return (findQueryContext() as CommandContext | undefined) ?? getRunning(this, 'context').context;
+    return getContext().caller ? (QUERY_CONTEXT as CommandContext) : getRunning(this, 'context').context;
   }
 
   /**

@@ -1,9 +1,10 @@
 import { DecoraftError } from '../../base/index.js';
 import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../protocol/index.js';
-import { type EntityCaller, getSources } from '../realm/sources.js';
+import { type EntityCaller } from '../realm/sources.js';
 import { getFirstName } from './decorators.js';
 import type { StateMachine } from './machine.js';
 import { type ClassOf, completeAddress, type EntityAddress, type InstanceOf } from './names.js';
+import { getSources } from '../realm/context.js';
 
 /** The commands and queries of an entity, see {@link ref}. Other methods do not exist at run time. */
 export type EntityRef<Machine> = {

@@ -7,6 +7,7 @@ import {
 } from '../../base/index.js';
 import { findCurrentRealm, type Realm } from '../realm/realm.js';
 import type { IndexConstraints } from './decorators.js';
+import { getContext } from '../realm/context.js';
 
 /** A value of a table. It is a copy, so only `set` changes the table. */
 export type DeepReadonly<Value> = unknown extends Value
@@ -165,22 +166,6 @@ export type AnyTable = Table<OrderedKey, unknown, string>;
 type AnyIndexes = TableOptions<OrderedKey, unknown, string>['indexes'];
 export type AnyIndex = AnyIndexes[string];
 
-/** Returns the rows of a field, if that belongs to the running call. */
-type FindRows = (field: TableField) => AnyTable | undefined;
-
-let findRows: FindRows | undefined;
-
-/** Runs code of a machine with its tables, or without any. */
-export function withTables<Result>(find: FindRows | undefined, work: () => Result): Result {
-  const outer = findRows;
-  findRows = find;
-  try {
-    return work();
-  } finally {
-    findRows = outer;
-  }
-}
-
 /** The value of a field. It holds no rows: the running call has them. */
 export class TableField implements AnyTable {
   readonly indexes: AnyIndexes;
@@ -236,8 +221,9 @@ export class TableField implements AnyTable {
   }
 
   get #rows(): AnyTable {
-    const rows = findRows?.(this);
-    if (rows) return rows;
+    const { instance, tables } = getContext();
+    const rows = tables?.find(instance!, this);
+    if (rows) return rows as AnyTable;
     throw new DecoraftError(
       'InvalidArgument',
       'a table only works as a field, in the commands, queries and access rule of its own machine; move this use into a @cmd or @qry',

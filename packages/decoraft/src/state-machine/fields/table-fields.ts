@@ -1,14 +1,16 @@
 /** Keeps the tables of a machine apart from its other fields, and encodes their rows. */
-import { DecoraftError, forbidContext, type OrderedKey, type RowKey } from '../../base/index.js';
+import { DecoraftError, runUserCode, type OrderedKey, type RowKey } from '../../base/index.js';
 import { decodeKey, encodeKey } from '../../rows/index.js';
 import { MAX_COUNT_PREFIX } from '../../protocol/index.js';
 import type { IndexConstraints } from '../api/decorators.js';
-import { type AnyIndex, TableField, withTables } from '../api/table.js';
+import { type AnyIndex, TableField } from '../api/table.js';
 import { encodeKeys } from './index-keys.js';
 import { encodeState } from './encoder.js';
 import { copyState, Intake } from './intake.js';
 import { runReadOnly } from './read-only/read-only-run.js';
-import { type Realm, runPure } from '../realm/realm.js';
+import { type Realm, runInContext } from '../realm/realm.js';
+import { createFixedSources } from '../realm/sources.js';
+import { createFieldsContext } from './structured-clone.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
 const MAX_INDEX_NAME_LENGTH = 100;
@@ -116,7 +118,7 @@ export function copyFrozen(value: unknown, where: string): unknown {
 
 /** Runs a function of the user that may only depend on its arguments. */
 export function callPure<Result>(realm: Realm | undefined, where: string, call: () => Result): Result {
-  return withTables(undefined, () => runPure(realm, () => forbidContext(where, call)));
+  return runInContext(createFieldsContext(realm, createFixedSources(0), where), () => runUserCode(call));
 }
 
 /** @throws DecoraftError `InvalidArgument`; what an index throws. */

@@ -17,12 +17,13 @@
  */
 import { withoutTimeLimit } from '../../base/index.js';
 import { createGlobals, type GlobalProperty } from '../realm/globals.js';
-import { findScopeSlot, onFault, type Realm, runInRealm } from '../realm/realm.js';
+import { findScopeSlot, onFault, type Realm, runInContext } from '../realm/realm.js';
 import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
 import { Planner, Scope } from './scope.js';
 import { assignSetups } from './setups.js';
 import { type Statement, Variable } from './variables.js';
+import { CallContext } from '../realm/context.js';
 
 /** The modules of one release in this process. */
 export class Program implements Realm {
@@ -59,7 +60,7 @@ export class Program implements Realm {
   /** @param onEvaluated Receives the values of all variables, before any is frozen. */
   evaluate(statements: readonly Statement[], onEvaluated: (values: Iterable<unknown>) => void): void {
     const evaluation = this.firstEvaluation!;
-    runInRealm(this, evaluation.sources, () => {
+    runInContext(new CallContext(this, evaluation.sources, 'a module'), () => {
       for (const statement of statements) evaluation.run(statement);
     });
     this.firstEvaluation = undefined;
@@ -87,9 +88,9 @@ export class Program implements Realm {
     onFault(this.dropLasting);
     if (scope.has(variable)) return scope.read(variable);
     // Only some replicas need this work, so it must not use the random numbers or the time of the call.
-    return withoutTimeLimit(() =>
-      runInRealm(this, createLoadingSources(), () => scope.read(variable), { scope }),
-    );
+    const context = new CallContext(this, createLoadingSources(), 'a module');
+    context.slot = { scope };
+    return withoutTimeLimit(() => runInContext(context, () => scope.read(variable)));
   };
 
   readonly dropLasting = (): void => {

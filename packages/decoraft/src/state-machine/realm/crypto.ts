@@ -1,6 +1,6 @@
 /** The random functions of Web Crypto and of `node:crypto`, on the sources of the running call. */
 import { bytesToHex } from '@noble/ciphers/utils.js';
-import { getSources } from './sources.js';
+import { getSources } from './context.js';
 
 /** The limit of `randomInt` in Node.js. */
 const INTEGER_BYTES = 6;

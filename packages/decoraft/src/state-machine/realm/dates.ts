@@ -1,5 +1,5 @@
 /** `Date` as it behaves in a process whose time zone is UTC, with the clock of the running call. */
-import { getSources } from './sources.js';
+import { getSources } from './context.js';
 
 /** Fake timers and the simulator replace the global. */
 export const NativeDate = Date;

@@ -2,7 +2,7 @@
 import { NODE_CRYPTO, WEB_CRYPTO } from './crypto.js';
 import { createDateConstructor, now } from './dates.js';
 import { createIntlServices } from './locale.js';
-import { getSources } from './sources.js';
+import { getSources } from './context.js';
 
 type Members = Record<string, unknown>;
 

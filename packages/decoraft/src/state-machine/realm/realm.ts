@@ -10,16 +10,17 @@
  *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts` and `locale.ts`. Calls are
  *   synchronous, so the rest of the program always finds its own methods.
  *
- * So each call of a release's code must go through {@link runInRealm}, which also gives it fresh modules: see
+ * So each call of a release's code must go through {@link runInContext}, which also gives it fresh modules: see
  * `modules/program.ts`. Logs depend on all behaviour in this folder: a change needs a new `ReleasedProgram.version`.
  *
  * A context of `node:vm` would have prototypes of its own. But then `instanceof Map` would fail for each argument
  * and each value of the state, and the simulator could not run in browsers. A realm is not a security boundary.
  */
-import { callGuard, findLackingResource } from '../../base/index.js';
+import { callGuard, exchangeForbiddenScope, findLackingResource } from '../../base/index.js';
 import type { Globals } from './globals.js';
 import { installMethods, restoreMethods } from './prototypes.js';
-import { createFixedSources, exchangeSources, type Sources } from './sources.js';
+import { createFixedSources } from './sources.js';
+import { CallContext, getContext, type ScopeSlot, setContext } from './context.js';
 
 export interface Realm {
   readonly globals: Globals;
@@ -27,20 +28,11 @@ export interface Realm {
   readonly dropLasting: () => void;
 }
 
-/** The place for the top-level values of one call, or of all calls of a run. */
-export interface ScopeSlot {
-  /** Set at the first use of such a value. */
-  scope?: object;
-  /** Whether the call runs input schemas, which share their libraries. */
-  readonly isInput?: boolean;
-}
-
 /** A static property, so that subclasses and proxies of a class have it too. */
 const REALM = Symbol('realm');
 
-let current: Realm | undefined;
-/** Created on demand, because most calls need none. */
-let currentSlot: ScopeSlot | undefined;
+let nativeClone = globalThis.structuredClone;
+let isCloneReplaced = false;
 const faultHandlers = new Set<() => void>();
 
 export function setRealm(type: object, realm: Realm): void {
@@ -53,16 +45,19 @@ export function findRealm(owner: object): Realm | undefined {
   return (type as { [REALM]?: Realm })[REALM];
 }
 
-export const findCurrentRealm = (): Realm | undefined => current;
+export const findCurrentRealm = (): Realm | undefined => getContext().realm as Realm | undefined;
+
+export const getNativeClone = (): typeof structuredClone => nativeClone;
 
 /** Returns `undefined` outside of the calls of this realm. */
 export function findScopeSlot(realm: Realm): ScopeSlot | undefined {
-  return realm === current ? (currentSlot ??= {}) : undefined;
+  const context = getContext();
+  return realm === context.realm ? (context.slot ??= {}) : undefined;
 }
 
 /** Drops the top-level values of the running call, before its code runs once more. */
 export function resetScope(): void {
-  currentSlot = undefined;
+  getContext().slot = undefined;
 }
 
 /** Calls `handler` if the running call, or one around it, runs out of time, memory or stack. */
@@ -73,42 +68,51 @@ export function onFault(handler: () => void): void {
 /**
  * Runs code of a release. Without a realm, the code has the methods of the process, also within a call of another
  * release. A sandbox may skip `finally` blocks within `runUserCode`, so call this function outside of that.
- *
- * @param slot Calls with the same slot share their top-level values. By default, a call has its own.
  */
-export function runInRealm<Result>(
-  realm: Realm | undefined,
-  sources: Sources,
-  code: () => Result,
-  slot?: ScopeSlot,
-): Result {
-  const outerRealm = current;
-  const outerSlot = currentSlot;
-  const outerSources = exchangeSources(sources);
+export function runInContext<Result>(context: CallContext, code: () => Result): Result {
+  const outer = getContext();
+  const outerScope = exchangeForbiddenScope(context);
+  const wasCloneReplaced = isCloneReplaced;
   let error: unknown;
   try {
-    switchTo(realm);
-    currentSlot = slot;
+    context.outer = outer;
+    switchTo(context);
+    if (context.clone && !wasCloneReplaced) replaceClone(context.clone);
     return code();
   } catch (thrown) {
     error = thrown;
     throw thrown;
   } finally {
-    currentSlot = outerSlot;
-    exchangeSources(outerSources);
-    switchTo(outerRealm);
+    if (isCloneReplaced && !wasCloneReplaced) restoreClone();
+    switchTo(outer);
+    exchangeForbiddenScope(outerScope);
     if (faultHandlers.size > 0) notifyOfFault(error);
   }
 }
 
+function replaceClone(clone: typeof structuredClone): void {
+  nativeClone = globalThis.structuredClone;
+  isCloneReplaced = true;
+  globalThis.structuredClone = clone;
+}
+
+function restoreClone(): void {
+  globalThis.structuredClone = nativeClone;
+  isCloneReplaced = false;
+}
+
 function notifyOfFault(error: unknown): void {
   if (callGuard.fault || findLackingResource(error)) for (const handler of faultHandlers) handler();
-  if (!current) faultHandlers.clear();
+  if (!findCurrentRealm()) faultHandlers.clear();
 }
 
 /** Runs code that replicas run at different moments, such as a constructor or an index. Its time is 0. */
-export function runPure<Result>(realm: Realm | undefined, code: () => Result): Result {
-  return runInRealm(realm, createFixedSources(0), code);
+export function runPure<Result>(
+  realm: Realm | undefined,
+  code: () => Result,
+  where = 'a constructor',
+): Result {
+  return runInContext(new CallContext(realm, createFixedSources(0), where), code);
 }
 
 /** Calls the constructor of a machine without arguments. */
@@ -116,8 +120,9 @@ export function instantiate<Instance>(type: new () => Instance): Instance {
   return runPure(findRealm(type), () => new type());
 }
 
-function switchTo(realm: Realm | undefined): void {
-  current = realm;
+function switchTo(context: CallContext): void {
+  setContext(context);
+  const realm = findCurrentRealm();
   if (realm) installMethods(realm.globals.variables);
   else restoreMethods();
 }

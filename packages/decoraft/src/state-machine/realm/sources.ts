@@ -49,17 +49,6 @@ export const PROCESS_SOURCES: Required<Omit<Sources, 'entities'>> = {
   },
 };
 
-let current: Sources = PROCESS_SOURCES;
-
-export const getSources = (): Sources => current;
-
-/** Returns the previous sources. */
-export function exchangeSources(sources: Sources): Sources {
-  const previous = current;
-  current = sources;
-  return previous;
-}
-
 /** For code that must give the same result on all replicas, and has no seed. `Math.random` starts again. */
 export function createFixedSources(timeMs: number, entities?: EntityCaller): Sources {
   let numbers: KeyStream | undefined;

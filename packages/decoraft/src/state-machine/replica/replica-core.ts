@@ -35,7 +35,7 @@ import { CallDigest } from './execution/call-digest.js';
 import { LiveResults, type WatchedResult } from './live/live-results.js';
 import { MachineDispatcher } from './registry/machine-dispatcher.js';
 import { copyMachine } from './machines/registration.js';
-import { bindEvents, type CommandListeners, CommandRunner } from './calls/run-command.js';
+import { type CommandListeners, CommandRunner } from './calls/run-command.js';
 import { Receivers } from '../transaction/receivers.js';
 import { QueryRunner } from './calls/run-query.js';
 import { UserCalls } from './execution/user-calls.js';
@@ -73,6 +73,8 @@ import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream
 import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
 import type { Semantics } from '../semantics/versions.js';
+import { bindEvents } from './events/bind-events.js';
+import { EntityStores, type EntityStoresOptions } from '../store/entities/entity-stores.js';
 
 /** An entry that is being applied. */
 interface StartedEntry {
@@ -80,7 +82,7 @@ interface StartedEntry {
   readonly work: Pausable<Applied>;
 }
 
-export interface CoreOptions extends CommandListeners, InterventionListener {
+export interface CoreOptions extends EntityStoresOptions, CommandListeners, InterventionListener {
   /**
    * Returns hashes of further replicated state that this replica does not hold, as of the entry being
    * applied. They are compared with those of other nodes. Must be synchronous and use IDs that no machine
@@ -132,6 +134,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
   readonly indexes: EntityIndexes = new EntityIndexes(this);
+  readonly entities: EntityStores = new EntityStores(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows: GroupRows;
@@ -172,8 +175,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
-    const { calls, effects, features, indexes, limits, messages, quotas, sessions, tables, timers, views } =
-      this;
+    const { calls, effects, features, indexes, limits, sessions, tables, views } = this;
     const machines = new MachineRegistry({
       features,
       views,
@@ -197,17 +199,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.receivers = new Receivers(common);
     this.checker = new CallChecker({ ...common, sessions });
     this.pins = new PinnedCode(machines);
-    this.commands = new CommandRunner({
-      ...common,
-      nesting: this,
-      pins: this.pins,
-      timers,
-      messages,
-      quotas,
-      views,
-      listeners: options,
-      cache: this.rows.cache,
-    });
+    this.commands = new CommandRunner(this);
     this.queries = new QueryRunner({
       ...common,
       checker: this.checker,
@@ -232,14 +224,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     if (!newest.entityOptions) assertNeedsNoKeys(newest);
   }
 
-  /** Returns the instances of a machine that is being registered, if a feature holds them. */
+  /** Returns the instances of a machine that is being registered, if it has entities. */
   #host(machine: VersionedMachine): Instances | undefined {
     this.tables.prepare(machine);
-    for (const feature of this.features.all) {
-      const instances = feature.host?.(machine);
-      if (instances) return instances;
-    }
-    return undefined;
+    return this.entities.host(machine);
   }
 
   /**
@@ -280,7 +268,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Like {@link nextDueMs}, without messages. */
   get #nextWorkMs(): number {
     if (this.sessions.firstEnded) return 0;
-    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs);
+    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs, this.entities.nextDueMs);
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -528,7 +516,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Frees the rows and their files. The replica cannot be used afterwards. */
   close(): void {
-    for (const feature of this.features.all) feature.close?.();
+    this.entities.close();
     this.rows.close();
   }
 
@@ -611,6 +599,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   *#runDue(limit: number, isIdle: boolean): PausableWork {
     yield* this.#fireTimers(limit);
     if (this.tables.nextDueMs <= this.#time) yield* this.tables.runDue(isIdle);
+    if (this.entities.nextDueMs <= this.#time) yield* this.entities.runDue(limit, isIdle);
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }

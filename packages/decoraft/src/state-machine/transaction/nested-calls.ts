@@ -3,7 +3,7 @@
  *
  * Serves `ref` for one command, query or access rule. All entities of a group are in one thread and one log, so a
  * nested call is a plain call of a method. This file adds copies, access checks and limits. A command that is called
- * here joins the running `Attempt`, and commits with it.
+ * here joins the running transaction, and commits with it.
  *
  * A time limit may end the user's code at any statement, also within this file, and then skips `finally` blocks. So a
  * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
@@ -28,32 +28,23 @@ import {
   LIST_KEYS,
   mergePages,
 } from '../../protocol/index.js';
-import { setRunning, type StateMachine, type ValueCodec } from '../api/machine.js';
-import { QueryCaller } from '../api/query-context.js';
-import { findRealm, runInRealm } from '../realm/realm.js';
+import type { StateMachine } from '../api/machine.js';
+import { findRealm, runInContext } from '../realm/realm.js';
 import {
   createFixedSources,
   createQuerySources,
-  getSources,
+  type EntityCaller,
   type RefTarget,
   type Sources,
 } from '../realm/sources.js';
-import type { SemanticsSource } from '../semantics/versions.js';
 import { ABORTED } from '../fields/undo-log.js';
 import { detachError } from '../replica/common/entry-result.js';
-import type { LiveResults } from '../replica/live/live-results.js';
 import type { PartRunner } from '../replica/live/live-run.js';
 import type { Obstacles } from '../replica/execution/obstacles.js';
-import type { TableOpener } from '../replica/execution/open-tables.js';
-import type { MethodRunner } from '../replica/execution/running-command.js';
-import type { UserCalls } from '../replica/execution/user-calls.js';
-import type { EntityIndexes } from '../store/indexes/entity-indexes.js';
 import type { PendingEntries } from '../replica/common/stored-entries.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { Visit } from '../replica/registry/instances.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
-import type { Features, RuleRunner } from '../replica/registry/seams.js';
-import type { Attempt, Change } from './attempt.js';
+import type { RuleRunner } from '../replica/registry/seams.js';
 import { copyAgain, copyValue } from './copy-value.js';
 import {
   encodeArguments,
@@ -66,20 +57,19 @@ import {
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { memoizeOutcome } from './protect-fields.js';
 import { type InstanceReader, readInstance } from '../replica/execution/read-instance.js';
-import { type Origin, type Receivers, refuseCall } from './receivers.js';
+import { type Origin, refuseCall } from './receivers.js';
+import { type CallContext, getSources } from '../realm/context.js';
+import { createFieldsContext } from '../fields/structured-clone.js';
+import { EntityVisit } from '../store/entities/entity-visit.js';
+import type { Invocation } from '../replica/execution/invocation.js';
+import type { Changes, InstanceChange } from './changes.js';
+import type { CommandGroup } from './group.js';
+import { type StoredEntity, toPendingEntries, updateEntries } from './records.js';
 
-export interface NestingGroup extends SemanticsSource {
-  readonly calls: UserCalls;
-  readonly codec: ValueCodec;
-  readonly features: Features;
-  readonly indexes: EntityIndexes;
-  readonly live: LiveResults;
-  readonly receivers: Receivers;
-  readonly tables: TableOpener;
-  /** The log time. */
-  readonly time: number;
-  /** See `ReplicaCore.readClock`. */
-  readonly readClock: () => number;
+export interface OpenTransaction {
+  readonly changes: Changes;
+  /** Adds an awake entity to the changes, before its first command. */
+  join(stored: StoredEntity, invocation: Invocation): InstanceChange;
 }
 
 /** The outermost call. */
@@ -99,24 +89,26 @@ interface Frame extends Origin, PartitionedCaller {
   readonly isInRule: boolean;
 }
 
+type Callee = Pick<Frame, 'kind' | 'machine'> & Partial<Pick<Frame, 'partition'>>;
+
 /** The parts of a `PermissionDenied`. */
 interface Refusal {
   readonly message: string;
   readonly data: unknown;
 }
 
-export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
-  readonly #group: NestingGroup;
+export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
+  readonly #group: CommandGroup;
   readonly #root: Root;
   #frame: Frame;
   #timeMs: number | undefined;
-  /** By machine and key. Created on first use. Outlasts the attempts, so that each entity has one object. */
-  #visits: Map<string, Visit> | undefined;
-  #attempt: Attempt | undefined;
+  /** By machine and key. Created on first use. Outlasts the runs of a method, so that each entity has one object. */
+  #visits: Map<string, EntityVisit> | undefined;
+  #transaction: OpenTransaction | undefined;
   /** The error that has doomed the call, or else the latest one of a nested call. */
   #failure: DecoraftError | undefined;
 
-  constructor(group: NestingGroup, root: Root) {
+  constructor(group: CommandGroup, root: Root) {
     this.#group = group;
     this.#root = root;
     this.#frame = createRootFrame(root);
@@ -133,12 +125,12 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
    */
   get #isDoomed(): boolean {
     if (this.#failure === undefined) return false;
-    return isBuilding(this.#failure) || (this.#attempt !== undefined && !this.#frame.isInRule);
+    return isBuilding(this.#failure) || (this.#transaction !== undefined && !this.#frame.isInRule);
   }
 
-  /** Lets the commands that are called from now on join an attempt. */
-  beginAttempt(attempt: Attempt): void {
-    this.#attempt = attempt;
+  /** Lets the commands that are called from now on join a transaction. Must precede each run of its method. */
+  begin(transaction: OpenTransaction): void {
+    this.#transaction = transaction;
     this.#failure = undefined;
     this.#frame = createRootFrame(this.#root);
   }
@@ -159,9 +151,9 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
   }
 
   /** Runs the outermost query, with its time, its random numbers and its caller. */
-  runQuery<Result>(query: () => Result): Result {
-    const realm = findRealm(this.#root.machine.instance);
-    return runInRealm(realm, this.#createSources(createQuerySources), () => this.#runAsCaller(query));
+  runQuery<Result>(where: string, query: () => Result): Result {
+    const sources = this.#createSources(createQuerySources);
+    return runInContext(this.#createContext(this.#root.machine, sources, where), query);
   }
 
   runRule<Result>(
@@ -172,10 +164,9 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     const sources = this.#createSources(createFixedSources);
     const earlierFailure = this.#failure;
     const read = (): Result => this.#read(machine, 'access', decide);
+    const context = this.#createContext(machine, sources, 'access');
     const getVerdict = memoizeOutcome(() =>
-      runInRealm(findRealm(machine.instance), sources, () =>
-        this.#runAsCaller(() => this.#enter('access rule', machine, read, partition)),
-      ),
+      this.#enter({ kind: 'access rule', machine, partition }, context, read),
     );
     // The rule cannot decide yet, even if it has caught this error.
     if (isBuilding(this.#failure)) throw this.#failure;
@@ -217,11 +208,10 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
       assertReachesEntity(this.#frame, receiver, key);
       this.#group.live.dependOnEntity(receiver.id, key);
       const change = this.#findChange(receiver, key);
-      if (change && change !== this.#attempt?.first) return !change.command.isDestroyed;
+      if (change && change !== change.changes.first) return !change.isDestroyed;
       const isRoot = isSameInstance(this.#root.machine, receiver, key);
       // The visit of the root is not kept, because the root has its own place in the cache.
-      return (isRoot ? instances.keys!.visit(key) : this.#visit({ instances, machine: receiver }, key))
-        .exists;
+      return (isRoot ? instances.keys!.visit(key) : this.#visit(receiver, key)).exists;
     });
   }
 
@@ -264,8 +254,21 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     return create(this.#timeMs, this);
   }
 
-  #runAsCaller<Result>(work: () => Result): Result {
-    return new QueryCaller(this.principal, this.#group.live.run).run(work);
+  /** @param command Missing for a query or a rule. */
+  #createContext(
+    machine: RegisteredMachine,
+    sources: Sources,
+    where: string,
+    command?: InstanceChange,
+  ): CallContext {
+    const { live, tables } = this.#group;
+    const context = createFieldsContext(findRealm(machine.instance), sources, where);
+    context.instance = machine.instance;
+    context.command = command;
+    context.tables = this.#findChange(machine, machine.key)?.tables ?? tables.open(machine);
+    if (command) context.log = command.changes.first.fields.log;
+    else context.caller = { principal: this.principal, observer: live.run };
+    return context;
   }
 
   #refuseAtLimit(problem: string): never {
@@ -364,14 +367,14 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     const args = readArguments();
     const isCommand = bound.operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
-    const machine = known?.command.machine ?? this.#wake(bound, key);
+    const machine = known?.machine ?? this.#wake(bound, key);
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
     const unused = [args];
     const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? readArguments());
     try {
-      return runInRealm(findRealm(machine.instance), getSources(), () =>
-        isCommand ? this.#runCommand(change!, invoke) : this.#runNestedQuery(machine, bound.where, invoke),
-      );
+      return isCommand
+        ? this.#runCommand(change!, bound.where, invoke)
+        : this.#runNestedQuery(machine, bound.where, invoke);
     } catch (thrown) {
       change?.fields.log?.noteError(thrown);
       throw thrown;
@@ -382,36 +385,39 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     bound: BoundOperation,
     key: string,
     args: readonly unknown[],
-    known: Change | undefined,
-  ): Change {
+    known: InstanceChange | undefined,
+  ): InstanceChange {
     const { codec, semantics } = this.#group;
-    const attempt = this.#attempt!;
-    const name = `${bound.machine.name}[${JSON.stringify(key)}]`;
+    const transaction = this.#transaction!;
+    const describe = (): string => `${bound.machine.name}[${JSON.stringify(key)}]`;
     // Its method may hold a value that it has read, and would then overwrite the change.
     if (known && this.#isRunning(known))
-      refuseCall(`${name} is still running a command, and takes no second one; call its method on this`);
-    if (known?.command.isDestroyed) refuseCall(`this command has destroyed ${name}`);
+      refuseCall(
+        `${describe()} is still running a command, and takes no second one; call its method on this`,
+      );
+    if (known?.isDestroyed) refuseCall(`this command has destroyed ${describe()}`);
     if (known) return known;
     const { maxChanged } = semantics.nestedCalls;
-    if (attempt.changes.length > maxChanged)
+    if (transaction.changes.instances.length > maxChanged)
       refuseCall(`one command may change ${maxChanged} other entities; continue with this.schedule(0, …)`);
-    return attempt.join(this.#visit(bound, key), { method: bound, key, args: codec.encode(args) });
+    const visit = this.#visit(bound.machine, key);
+    visit.beforeChange();
+    return transaction.join(visit, { method: bound, key, args: codec.encode(args) });
   }
 
-  #isRunning({ command }: Change): boolean {
+  #isRunning({ machine }: InstanceChange): boolean {
     let frame: Frame | undefined = this.#frame;
-    while (frame && !(frame.kind === 'command' && frame.machine === command.machine)) frame = frame.outer;
+    while (frame && !(frame.kind === 'command' && frame.machine === machine)) frame = frame.outer;
     return frame !== undefined;
   }
 
-  #runCommand({ command, participant }: Change, invoke: (self: StateMachine) => unknown): unknown {
-    const { machine } = command;
-    setRunning(machine.instance, command);
-    const result = this.#enter('command', machine, () =>
+  #runCommand(change: InstanceChange, where: string, invoke: (self: StateMachine) => unknown): unknown {
+    const { machine } = change;
+    const context = this.#createContext(machine, getSources(), where, change);
+    const result = this.#enter({ kind: 'command', machine }, context, () =>
       this.runMethod(() => copyValue(this.#group.codec, invoke(machine.instance))),
     );
-    setRunning(machine.instance, undefined);
-    participant.inspect?.(command);
+    updateEntries(change);
     return result;
   }
 
@@ -422,52 +428,49 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
   ): unknown {
     const query: InstanceReader<unknown> = (self, run) =>
       this.runMethod(() => copyValue(this.#group.codec, run.unwrapResult(invoke(self))));
-    return this.#runAsCaller(() => this.#enter('query', machine, () => this.#read(machine, where, query)));
+    const context = this.#createContext(machine, getSources(), where);
+    return this.#enter({ kind: 'query', machine }, context, () => this.#read(machine, where, query));
   }
 
   #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
     return readInstance(machine, where, this.#group.live.observe(machine), read);
   }
 
-  /** Runs code of an instance in a new frame, with its tables. */
-  #enter<Result>(
-    kind: Frame['kind'],
-    machine: RegisteredMachine,
-    work: () => Result,
-    partition?: string,
-  ): Result {
+  /** Runs code of an instance in a new frame. */
+  #enter<Result>({ kind, machine, partition }: Callee, context: CallContext, work: () => Result): Result {
     const outer = this.#frame;
-    const open = this.#findChange(machine, machine.key)?.command.tables ?? this.#group.tables.open(machine);
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
     const isInRule = outer.isInRule || kind === 'access rule';
     this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, isInRule, partition };
     try {
-      return open ? open.run(machine.instance, work) : work();
+      return runInContext(context, work);
     } finally {
       this.#frame = outer;
     }
   }
 
-  #findChange(machine: RegisteredMachine, key: string | undefined): Change | undefined {
-    return this.#attempt?.changes.find(({ command }) => isSameInstance(command.machine, machine, key));
+  #findChange(machine: RegisteredMachine, key: string | undefined): InstanceChange | undefined {
+    return this.#transaction?.changes.instances.find((change) =>
+      isSameInstance(change.machine, machine, key),
+    );
   }
 
   #findEntity(bound: BoundOperation, key: string): RegisteredMachine {
-    return this.#findChange(bound.machine, key)?.command.machine ?? this.#wake(bound, key);
+    return this.#findChange(bound.machine, key)?.machine ?? this.#wake(bound, key);
   }
 
   #wake(bound: BoundOperation, key: string): RegisteredMachine {
     const { isLogged, machine: root, obstacles } = this.#root;
     this.#group.live.dependOnEntity(bound.machine.id, key);
     if (isSameInstance(root, bound.machine, key)) return root;
-    const visit = this.#visit(bound, key);
+    const visit = this.#visit(bound.machine, key);
     // The next release may be able to wake it, so a timer or message waits.
     const machine = obstacles ? obstacles.demand(() => visit.wake()) : visit.wake();
     if (isLogged) machine.pending.reset(machine.instance);
     return machine;
   }
 
-  #visit({ instances, machine }: Pick<BoundOperation, 'instances' | 'machine'>, key: string): Visit {
+  #visit(machine: RegisteredMachine, key: string): EntityVisit {
     this.#visits ??= new Map();
     const address = `${machine.id}/${key}`;
     const known = this.#visits.get(address);
@@ -475,7 +478,7 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     const { maxRead } = this.#group.semantics.nestedCalls;
     if (this.#visits.size >= maxRead)
       this.#refuseAtLimit(`one call may read ${maxRead} other entities; read a page at a time`);
-    const visit = instances.keys!.visit(key);
+    const visit = new EntityVisit(this.#group.entities.stores.get(machine.id)!, key);
     this.#visits.set(address, visit);
     return visit;
   }
@@ -486,14 +489,14 @@ export class NestedCalls implements MethodRunner, PartRunner, RuleRunner {
     return bound;
   }
 
-  /** The index shows the commands that have returned within this attempt. Running ones still have their old entries. */
+  /** The index shows the commands that have returned within this run. Running ones still have their old entries. */
   #openIndex(bound: BoundOperation) {
     const { indexes } = this.#group;
     const { id } = bound.machine;
     const pending: PendingEntries[] = [];
-    for (const change of this.#attempt?.changes ?? []) {
-      const isVisible = change.command.machine.id === id && !this.#isRunning(change);
-      if (isVisible) pending.push(change.participant.getEntries!());
+    for (const change of this.#transaction?.changes.instances ?? []) {
+      const isVisible = change.machine.id === id && !this.#isRunning(change);
+      if (isVisible) pending.push(toPendingEntries(change.record!));
     }
     return indexes.machines.get(id)!.open(bound.name, bound.where, pending);
   }

@@ -11,7 +11,6 @@ import { digestFields } from '../fields/value-digest.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { CopyOnWrite } from '../replica/execution/machine-views.js';
 import type { CommandMeter } from '../replica/registry/seams.js';
-import type { RunningCommand } from '../replica/execution/running-command.js';
 import type { WriteSet } from '../replica/live/reads.js';
 
 /** The parts of a node that follow the changes of a single machine. */
@@ -26,14 +25,12 @@ export interface ChangeObservers {
   readonly rehearsal?: WriteObserver;
 }
 
-/** The fields of one instance during one attempt. The methods are in the order of their calls. */
+/** The fields of one instance during one run. The methods are in the order of their calls. */
 export interface ProtectedFields {
-  /** `undefined` unless an undo log records the changes. */
+  /** `undefined` unless an undo log records the changes. It must be opened before the first. */
   readonly log?: UndoLog;
-  /** Must precede the first change. */
-  open(): void;
   /** Checks and copies the stored values. Throws for a value that is not data. */
-  prepare(command: RunningCommand): void;
+  prepare(method: string): void;
   /** Makes the changes final. Cannot fail. */
   commit(): void;
   /** Adds the stored values to a digest. */
@@ -44,7 +41,6 @@ export interface ProtectedFields {
 
 /** For Decoraft's own machines without rollback, and for copies. */
 export const UNPROTECTED: ProtectedFields = {
-  open() {},
   prepare() {},
   commit() {},
   addChangesTo() {},
@@ -53,7 +49,6 @@ export const UNPROTECTED: ProtectedFields = {
 
 export class LoggedFields implements ProtectedFields {
   readonly log: UndoLog;
-  readonly #observers: ChangeObservers;
 
   constructor(machine: RegisteredMachine, observers: ChangeObservers) {
     const { meter, rehearsal, views, writes } = observers;
@@ -61,17 +56,10 @@ export class LoggedFields implements ProtectedFields {
       machine,
       combineObservers(combineObservers(writes, views), meter?.observer ?? rehearsal),
     );
-    this.#observers = observers;
-  }
-
-  open(): void {
-    const { writes } = this.#observers;
     if (writes) writes.isComplete = true;
-    this.log.open();
   }
 
-  prepare(command: RunningCommand): void {
-    if (!this.log.isAborted) this.#observers.meter?.verify(command, this.log);
+  prepare(): void {
     this.log.prepare();
   }
 
@@ -91,7 +79,6 @@ export class LoggedFields implements ProtectedFields {
 /** For a command whose changes the undo log cannot record. Costs two copies of the state. */
 export class CheckpointedFields implements ProtectedFields {
   readonly #machine: RegisteredMachine;
-  readonly #meter: ChangeObservers['meter'];
   readonly #checkpoint: Checkpoint;
 
   constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers) {
@@ -100,16 +87,12 @@ export class CheckpointedFields implements ProtectedFields {
     meter?.beforeCheckpoint();
     machine.onGrowth?.(Infinity);
     this.#machine = machine;
-    this.#meter = meter;
     this.#checkpoint = new Checkpoint(machine.instance);
     rethrowFault();
   }
 
-  open(): void {}
-
-  prepare(command: RunningCommand): void {
-    this.#meter?.verify(command);
-    adoptState(this.#machine, `${this.#machine.name}.${command.invocation.method.name}`);
+  prepare(method: string): void {
+    adoptState(this.#machine, `${this.#machine.name}.${method}`);
   }
 
   commit(): void {}

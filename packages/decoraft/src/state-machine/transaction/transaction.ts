@@ -14,316 +14,252 @@
  * }
  * ```
  *
- * `pay('bob', 30)` first goes through {@link Transaction.prepare}, which does all that can fail. It runs the method,
- * computes the index entry, and checks the stored values and the caller's quotas. That leaves these changes pending:
+ * `pay('bob', 30)` produces one value, its {@link Changes}:
  *
- * | change          | pending as                                   | `commit`                | `rollBack`    |
- * | --------------- | -------------------------------------------- | ----------------------- | ------------- |
- * | field           | `cents = 70` in the instance itself          | marks the record as new | `cents = 100` |
- * | row             | `ledger[0]` in `RunningCommand.tables`       | stores it               | drops it      |
- * | message, timer  | `deposit(30)` in `RunningCommand.requests`   | queues it               | drops it      |
- * | event           | `30` in `RunningCommand.notifications`       | numbers it              | drops it      |
- * | index entry     | the key 70 in the `Participant`              | moves the entry         | drops it      |
- * | charge          | the bytes of the row, in a meter             | adds them to the user's | drops it      |
+ * | change         | pending as                               | `commit`                | `rollBack`    |
+ * | -------------- | ---------------------------------------- | ----------------------- | ------------- |
+ * | field          | `cents = 70`, with 100 in an undo log    | marks the record as new | `cents = 100` |
+ * | row            | `ledger[0]`, before and after            | stores it               | drops it      |
+ * | index entry    | the key 70 in place of 100               | moves the entry         | drops it      |
+ * | message, timer | `deposit(30)`                            | queues it               | drops it      |
+ * | event          | `30`                                     | numbers it              | drops it      |
+ * | charge         | the bytes of the row                     | adds them to the user's | drops it      |
  *
- * {@link Transaction.commit} runs no code of the user and checks nothing, so it cannot end halfway. A group runs one
- * call at a time, so no other call sees the pending field, and there are no locks.
+ * All else follows from that value, in `commit.ts`: first the checks, and then the commit. A group runs one call at a
+ * time, so no other call sees the pending field, and there are no locks.
  *
  * `pay('bob', 130)` throws in its last line. Only the field needs work then, because the user's code assigns it
- * directly. `protect-fields.ts` has recorded the old value, and puts it back. A few checks need the final fields, for
- * example to weigh them. If one of those fails, the instance is rebuilt from its encoded state instead.
+ * directly. `protect-fields.ts` has recorded the old value, and puts it back.
  *
  * Suppose that `pay` calls `ref(Account, 'accounts', to).deposit(cents)` instead of sending a message. Bob's entity then
- * *joins* the transaction, and gets a column of its own in that table: see `attempt.ts`. No entity commits before all
- * have passed their checks. `nested-calls.ts` makes the call itself.
+ * *joins* the same changes. No entity commits before all have passed their checks. `nested-calls.ts` makes the call.
  *
  * The same steps serve runs that never commit: a full node rehearses a command to see whether it adds data, and
  * development repeats it on a copy to see whether it is deterministic.
  */
 import { rethrowFault } from '../../base/index.js';
-import { findRealm, runInRealm } from '../realm/realm.js';
-import { createFixedSources } from '../realm/sources.js';
-import { reportBug } from '../fields/bugs.js';
+import { createRefusal } from '../fields/intake.js';
+import { adoptState } from '../fields/machine-state.js';
 import type { WriteObserver } from '../fields/object-graph.js';
-import type { UndoLog } from '../fields/undo-log.js';
-import { isHook } from '../replica/common/delivery.js';
+import { hashKey } from '../fields/read-trace.js';
+import { createFieldsContext } from '../fields/structured-clone.js';
+import { ABORTED } from '../fields/undo-log.js';
+import type { CallContext } from '../realm/context.js';
+import { findRealm, runInContext } from '../realm/realm.js';
+import { SeededSources } from '../realm/sources.js';
+import { detachError } from '../replica/common/entry-result.js';
 import type { CommandPosition } from '../replica/common/position.js';
-import type { NewEvent } from '../replica/events/event-sink.js';
-import type { WriteSet } from '../replica/live/reads.js';
-import type { MachineViews } from '../replica/execution/machine-views.js';
+import type { Invocation, Trace } from '../replica/execution/invocation.js';
 import { Obstacles } from '../replica/execution/obstacles.js';
-import type { TableOpener } from '../replica/execution/open-tables.js';
-import type {
-  CommandGroup,
-  Invocation,
-  RunningCommand,
-  Trace,
-} from '../replica/execution/running-command.js';
+import type { WriteSet } from '../replica/live/reads.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { Participant } from '../replica/registry/instances.js';
-import type { CommandMeter, Features, VerifiedTransaction } from '../replica/registry/seams.js';
-import { Attempt, type AttemptOptions } from './attempt.js';
-import { NestedCalls, type NestingGroup } from './nested-calls.js';
-import {
-  type ChangeObservers,
-  CheckpointedFields,
-  LoggedFields,
-  type ProtectedFields,
-  UNPROTECTED,
-} from './protect-fields.js';
-
-export interface TransactionGroup extends CommandGroup {
-  readonly calls: NestingGroup['calls'];
-  readonly features: Features;
-  readonly nesting: NestingGroup;
-  readonly tables: TableOpener;
-  readonly views: MachineViews;
-  readonly listeners: NestedChangeListener;
-}
-
-export interface NestedChangeListener {
-  /** Called before another entity gets its first command of an attempt, which may roll back. Must change nothing. */
-  readonly beforeNestedChange?: (entity: RegisteredMachine) => void;
-}
+import { Changes, type InstanceChange } from './changes.js';
+import { callMethod, checkAccess, type Command, observe } from './command.js';
+import { checkOutput, commit, prepare, rollBack } from './commit.js';
+import type { CommandGroup } from './group.js';
+import { NestedCalls, type OpenTransaction } from './nested-calls.js';
+import { type ChangeObservers, CheckpointedFields, LoggedFields, memoizeOutcome } from './protect-fields.js';
+import { openRecord, type StoredEntity, updateEntries } from './records.js';
 
 /** Looks at a run whose changes are about to be undone. */
 export interface Rehearsal<Result> {
   /** Called before another entity gets its first command. */
   readonly onJoined: (entity: RegisteredMachine) => void;
-  inspect(command: RunningCommand, log: UndoLog | undefined): Result;
+  readonly inspect: (changes: Changes) => Result;
 }
 
-export class Transaction implements VerifiedTransaction {
-  readonly position: CommandPosition;
+const NO_OBSERVERS: ChangeObservers = {};
+
+/** One command on an awake instance. Call either {@link run} or {@link rehearse}, once. */
+export class Transaction implements Command, OpenTransaction {
+  readonly group: CommandGroup;
+  readonly machine: RegisteredMachine;
+  readonly invocation: Invocation;
   readonly obstacles: Obstacles;
-  readonly #group: TransactionGroup;
-  #participant: Participant | undefined;
-  #invocation: Invocation | undefined;
-  /** Charges a single machine. An entity keeps its charges in its record, so its participant has them. */
-  #meter: CommandMeter | undefined;
-  #nested: NestedCalls | undefined;
-  /** The latest attempt, with its pending output. */
-  #attempt: Attempt | undefined;
+  readonly position: CommandPosition;
+  /** Those of the latest run of the method. */
+  changes: Changes;
+  readonly #nested: NestedCalls;
+  /** Whether instances get undo logs, instead of checkpoints. */
+  #hasLogs = false;
+  #onJoined: Rehearsal<unknown>['onJoined'] | undefined;
+  /** Whether the method has returned, and its changes have not passed all checks. */
+  #isChecking = false;
 
-  constructor(group: TransactionGroup, position: CommandPosition) {
-    this.#group = group;
-    this.position = position;
-    this.obstacles = new Obstacles(position);
-  }
-
-  /** False if the command has failed before its instance was awake. */
-  get hasBegun(): boolean {
-    return this.#participant !== undefined;
-  }
-
-  get machine(): RegisteredMachine {
-    return this.#participant!.machine;
-  }
-
-  get invocation(): Invocation {
-    return this.#invocation!;
+  constructor(group: CommandGroup, machine: RegisteredMachine, invocation: Invocation, obstacles: Obstacles) {
+    const { principal } = obstacles.position;
+    this.group = group;
+    this.machine = machine;
+    this.invocation = invocation;
+    this.obstacles = obstacles;
+    this.position = obstacles.position;
+    this.changes = new Changes(group, obstacles);
+    this.#nested = new NestedCalls(group, { machine, isLogged: true, principal, obstacles });
   }
 
   get isRepeatable(): boolean {
-    const { changes, hasFailedLate } = this.#attempt!;
-    return changes.length === 1 && !hasFailedLate;
-  }
-
-  /** Must precede all other steps. A call that was interrupted begins again, perhaps with another instance. */
-  begin(participant: Participant, invocation: Invocation): this {
-    this.#participant = participant;
-    this.#invocation = invocation;
-    this.#nested = this.#createNestedCalls(participant.machine, this.obstacles);
-    this.obstacles.canRollBack = participant.machine.isTransactional;
-    return this;
+    return this.changes.instances.length === 1 && !this.#isChecking;
   }
 
   /**
-   * Runs the method and all checks. If this throws, {@link rollBack} must follow, and otherwise {@link commit}.
+   * Returns the stored changes. If this throws, nothing has changed.
    *
    * @param writes Receives the changes of a single machine, for live queries.
    */
-  prepare(writes?: WriteSet): void {
-    const { features, views } = this.#group;
-    const { machine, position } = this;
-    const { name, observer } = this.invocation.method;
-    this.#checkAccess();
-    const copies = views.prepareChange(machine.id);
-    machine.pending.reset(machine.instance);
-    this.#meter = features.openMeter?.(this);
-    const observers = { meter: this.#meter, views: copies, writes };
-    const run = (trace?: Trace): void => this.#changeState(observers, trace);
-    observer?.started();
+  run(stored: StoredEntity | undefined, writes?: WriteSet): Changes {
+    const { group, machine } = this;
     try {
-      // Storing an object runs its getters, so the realm must last longer than the method.
-      runInRealm(findRealm(machine.instance), createFixedSources(position.time), () =>
-        features.commandVerifier ? features.commandVerifier.run(this, run) : run(),
-      );
-    } catch (thrown) {
-      observer?.ended(true);
-      reportBug(machine, name, thrown);
-      throw thrown;
+      checkAccess(this, this.#nested);
+      const views = group.views.prepareChange(machine.id);
+      machine.pending.reset(machine.instance);
+      const observers = { meter: group.features.openMeter?.(this), views, writes };
+      this.#hasLogs = !observers.meter?.needsCheckpoint;
+      this.#onJoined = group.options.beforeNestedChange;
+      observe(this, (trace) => this.#prepare(stored, observers, trace));
+      commit(this.changes);
+      return this.changes;
+    } finally {
+      this.#nested.close();
     }
-    observer?.ended(false);
-  }
-
-  /** Stores all changes. The caller publishes the events of the result. */
-  commit(): RunningCommand {
-    const { changes, first } = this.#attempt!;
-    const digest = this.#group.calls.digest.running;
-    this.#meter?.commit(first.command);
-    for (const { command, fields, participant } of changes) {
-      participant.beforeCommit?.();
-      this.#storeOutput(command);
-      command.addOutputTo(digest);
-      participant.commit?.(command, fields.log);
-    }
-    this.#nested!.close();
-    return first.command;
-  }
-
-  rollBack(): void {
-    // A machine without rollback keeps its changed fields, which may refer to the new rows and timers.
-    if (this.#attempt && !this.machine.isTransactional) this.#storeOutput(this.#attempt.first.command);
-    this.#attempt = undefined;
-    this.#participant!.rollBack?.();
-    this.#nested!.close();
   }
 
   /**
-   * Runs the method on the real state, lets the rehearsal look at the changes, and undoes them.
+   * Runs the method, lets the rehearsal look at the changes, and undoes them.
    *
+   * @param observer Receives the changes of the fields. Without it, the instance must be a copy.
    * @returns `undefined` if the undo log cannot record the method.
    * @throws What the access rule or the method throws.
    */
-  rehearse<Result>(observer: WriteObserver, rehearsal: Rehearsal<Result>): Result | undefined {
-    const { machine } = this;
-    // A snapshot that is being written may still read this state, so it must observe these writes too.
-    const fields = new LoggedFields(machine, {
-      rehearsal: observer,
-      views: this.#group.views.prepareChange(machine.id),
-    });
+  rehearse<Result>({ inspect, onJoined }: Rehearsal<Result>, observer?: WriteObserver): Result | undefined {
+    const { changes, group, invocation, machine } = this;
     try {
-      const result = this.#rehearse(fields, rehearsal);
-      return fields.log.isAborted ? undefined : result;
+      checkAccess(this, this.#nested);
+      const first = changes.add(machine, invocation);
+      // A snapshot that is being written may still read this state, so it must observe these writes too.
+      if (observer)
+        first.fields = new LoggedFields(machine, {
+          rehearsal: observer,
+          views: group.views.prepareChange(machine.id),
+        });
+      this.#onJoined = onJoined;
+      const result = this.#runMethod(inspect);
+      rollBack(changes);
+      return changes.isAborted ? undefined : result;
     } catch (thrown) {
-      if (fields.log.isAborted) return undefined;
+      if (changes.isAborted) return undefined;
       throw thrown;
-    }
-  }
-
-  /** Like {@link rehearse}, without an undo log. The transaction must have begun with a copy of the instance. */
-  rehearseOnCopy<Result>(rehearsal: Rehearsal<Result>): Result {
-    return this.#rehearse(UNPROTECTED, rehearsal);
-  }
-
-  #rehearse<Result>(fields: ProtectedFields, rehearsal: Rehearsal<Result>): Result {
-    const nested = this.#nested!;
-    try {
-      this.#checkAccess();
-      const attempt = this.#createAttempt({ fields, hasLogs: false, onJoined: rehearsal.onJoined });
-      return attempt.rehearse(() => {
-        attempt.run(nested, this.#checkOutput);
-        return rehearsal.inspect(attempt.first.command, fields.log);
-      });
     } finally {
-      nested.close();
+      this.#nested.close();
     }
   }
 
   repeatOnCopy(copy: RegisteredMachine, trace: Trace): void {
-    const obstacles = new Obstacles(this.position);
-    obstacles.canRollBack = copy.isTransactional;
-    const attempt = this.#createAttempt({ fields: UNPROTECTED, hasLogs: false, obstacles, trace }, copy);
-    // These calls are never closed: that could evict the instance whose first run is still pending.
-    attempt.rehearse(() => attempt.run(this.#createNestedCalls(copy, obstacles), this.#checkOutput));
+    const { group, invocation, machine, position } = this;
+    // Its nested calls are never closed: that could evict the instance whose first run is still pending.
+    const second = new Transaction(group, copy, invocation, new Obstacles(position));
+    second.changes.trace = trace;
+    second.changes.add(copy, invocation, machine);
+    second.#runMethod(() => memoizeOutcome(() => adoptState(copy, invocation.method.name)));
+    rollBack(second.changes);
   }
-
-  #checkAccess(): void {
-    const { guard } = this.#group.features;
-    const { cause, message, principal } = this.position;
-    if (!guard || !principal) return;
-    const { machine } = this;
-    const { name } = this.invocation.method;
-    const request = { machine, key: machine.key, method: { kind: 'cmd', name } } as const;
-    if (cause === 'client') guard.checkAdmitted(request, this.#nested!);
-    if (message?.isGuarded) guard.check(request, this.#nested!);
-  }
-
-  /** Runs the method, and runs it again if an undo log cannot record it. If this throws, the fields are as before. */
-  #changeState(observers: ChangeObservers, trace: Trace | undefined): void {
-    const { machine } = this;
-    if (!machine.isTransactional) return this.#tryOnce(UNPROTECTED, trace);
-    if (!this.#meter?.needsCheckpoint) {
-      try {
-        return this.#tryOnce(new LoggedFields(machine, observers), trace);
-      } catch (thrown) {
-        const attempt = this.#attempt!;
-        if (!attempt.isAborted) throw thrown;
-        rethrowFault();
-        const refusal = attempt.findRefusal();
-        if (refusal) throw refusal;
-      }
-    }
-    this.#tryOnce(new CheckpointedFields(machine, observers), trace);
-  }
-
-  #tryOnce(fields: ProtectedFields, trace: Trace | undefined): void {
-    const { calls, listeners } = this.#group;
-    const onJoined = listeners.beforeNestedChange;
-    const attempt = this.#createAttempt({ fields, hasLogs: fields.log !== undefined, trace, onJoined });
-    this.#attempt = attempt;
-    attempt.protect(() => {
-      const { reads, running } = calls.digest;
-      reads.beginCall(this.position, this.machine.id, running.value);
-      attempt.traceReads(reads);
-      attempt.run(this.#nested!, this.#checkOutput);
-      reads.endCall();
-      attempt.settle(running);
-    });
-  }
-
-  #createNestedCalls(machine: RegisteredMachine, obstacles: Obstacles): NestedCalls {
-    const { principal } = this.position;
-    return new NestedCalls(this.#group.nesting, { machine, isLogged: true, principal, obstacles });
-  }
-
-  #createAttempt(
-    options: Omit<AttemptOptions, 'group' | 'obstacles' | 'position'> & { readonly obstacles?: Obstacles },
-    machine = this.machine,
-  ): Attempt {
-    const { fields, hasLogs, obstacles = this.obstacles, onJoined, trace } = options;
-    const all = { group: this.#group, position: this.position, obstacles, fields, hasLogs, onJoined, trace };
-    return new Attempt(all, this.#participant!, this.invocation, machine);
-  }
-
-  /** Follows the method, so that the method cannot catch these errors. */
-  readonly #checkOutput = (command: RunningCommand): void => {
-    const { invocation, machine, nested, notifications, obstacles } = command;
-    // A user above its quota must be able to destroy an entity, even if that notifies another.
-    if (!command.isDestroyed) obstacles.shortage ??= obstacles.debt;
-    const error = obstacles.findError();
-    if (error) throw error;
-    if (notifications.length === 0 || !machine.isTransactional) return;
-    const sources = new Map([command, ...nested].map((each) => [each.machine.id, each.machine]));
-    for (const source of sources.values())
-      obstacles.demand(() => this.assertRoomForEvents(source, invocation.method.name, notifications));
-  };
 
   /**
-   * @param events Missing for a machine without rollback, which is checked before its method runs.
-   * @throws ShortageError If a receiver of events, such as a named subscription, has no room.
+   * This runs within the user's code, which a time limit may end at any statement. So the change has its means to undo
+   * before anything happens that needs them.
    */
-  assertRoomForEvents(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
-    const { cause } = this.position;
-    if (isHook(cause)) return;
-    for (const sink of this.#group.features.sinks)
-      if (sink.isActive) sink.assertRoom(machine, method, events, cause !== 'client');
+  join(stored: StoredEntity, invocation: Invocation): InstanceChange {
+    const machine = stored.entity.machine!;
+    this.#onJoined?.(machine);
+    const change = this.#add(machine, invocation, stored, NO_OBSERVERS);
+    this.#openFields(change);
+    return change;
   }
 
-  #storeOutput({ eventCount, requests, tables }: RunningCommand): void {
-    tables?.commit();
-    requests?.commit();
-    this.position.ordinals.next += eventCount;
+  /** Runs the method and all checks. Does so again if an undo log cannot record the method. */
+  #prepare(stored: StoredEntity | undefined, observers: ChangeObservers, trace: Trace | undefined): void {
+    const { changes, group, invocation, machine, position } = this;
+    const { reads, running } = group.calls.digest;
+    changes.trace = trace;
+    this.#add(machine, invocation, stored, observers).meter = observers.meter;
+    try {
+      reads.beginCall(position, machine.id, running.value);
+      this.#runMethod(() => {
+        reads.endCall();
+        prepare(changes);
+      });
+    } catch (thrown) {
+      if (!changes.isAborted) throw thrown;
+      rethrowFault();
+      assertStorable(changes);
+      this.changes = new Changes(group, this.obstacles);
+      this.#hasLogs = false;
+      this.#prepare(stored, observers, trace);
+    }
+  }
+
+  #add(
+    machine: RegisteredMachine,
+    invocation: Invocation,
+    stored: StoredEntity | undefined,
+    observers: ChangeObservers,
+  ): InstanceChange {
+    const Fields = this.#hasLogs ? LoggedFields : CheckpointedFields;
+    const change = this.changes.add(machine, invocation);
+    change.record = stored && openRecord(change, stored);
+    change.fields = new Fields(machine, observers);
+    return change;
+  }
+
+  #openFields({ fields, machine, record }: InstanceChange): void {
+    fields.log?.open();
+    // New fields may differ because of their code, and the digest does not show that yet.
+    if (!this.#hasLogs || record?.hasNewFields) return;
+    fields.log?.traceReads(this.group.calls.digest.reads, machine.id ^ hashKey(machine.key ?? ''));
+  }
+
+  /** Runs the method and then `finish`, in one context. If either throws, the fields of all instances are as before. */
+  #runMethod<Result>(finish: (changes: Changes) => Result): Result {
+    const { changes, invocation, machine, position } = this;
+    const { log } = changes.first.fields;
+    const sources = new SeededSources(position, () => position.time, this.#nested);
+    const context = createFieldsContext(findRealm(machine.instance), sources, invocation.method.where);
+    context.log = log;
+    this.#isChecking = false;
+    this.#nested.begin(this);
+    try {
+      this.#openFields(changes.first);
+      return runInContext(context, () => {
+        this.#collectChanges(context);
+        const result = finish(changes);
+        this.#isChecking = false;
+        return result;
+      });
+    } catch (thrown) {
+      log?.noteError(thrown);
+      rollBack(changes);
+      throw thrown;
+    }
+  }
+
+  #collectChanges(context: CallContext): void {
+    const { changes } = this;
+    try {
+      this.#nested.runMethod(() => callMethod(changes, context));
+      // The method may have caught the error.
+      if (changes.isAborted) throw ABORTED;
+      checkOutput(changes);
+      this.#isChecking = true;
+      updateEntries(changes.first);
+    } catch (thrown) {
+      throw thrown === ABORTED ? thrown : detachError(this.group.codec, thrown);
+    }
+  }
+}
+
+/** Throws for a value that has aborted an undo log, if a run without logs would only refuse it too. */
+function assertStorable({ instances }: Changes): void {
+  for (const { fields, invocation, machine } of instances) {
+    const fault = fields.log?.fault;
+    if (fault !== undefined) throw createRefusal(`${machine.name}.${invocation.method.name}`, fault);
   }
 }

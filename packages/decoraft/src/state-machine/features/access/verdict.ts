@@ -8,7 +8,7 @@ import {
   copyPrincipal,
   EVERY_USER,
   findMissingRole,
-  forbidContext,
+  runUserCode,
   isTrusted,
   type KeyPart,
   type Principal,
@@ -112,7 +112,7 @@ function runRule(
       : [caller, key, state, { kind: method.kind, method: method.name }];
     // A rule may be a closure, of which each call has its own.
     const rule = findAccess(request) as (...args: never[]) => boolean;
-    return forbidContext('access', () => Reflect.apply(rule, machine.instance.constructor, args));
+    return runUserCode(() => Reflect.apply(rule, machine.instance.constructor, args));
   };
   const partition = range && findIndexPartition(machine.table, method.name, range.prefix);
   const name = range ? method.name : 'access';

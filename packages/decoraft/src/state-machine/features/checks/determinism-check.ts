@@ -12,23 +12,22 @@ import {
 import { isSystemMachine } from '../../../protocol/index.js';
 import { event, isEvent } from '../../api/event.js';
 import { setKey, StateMachine, type ValueCodec } from '../../api/machine.js';
-import { bindEvents } from '../../replica/calls/run-command.js';
-import type { RunningCommand, Trace } from '../../replica/execution/running-command.js';
-import { memoizeOutcome } from '../../transaction/protect-fields.js';
+import type { Trace, TracedChanges } from '../../replica/execution/invocation.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { CommandVerifier, VerifiedTransaction } from '../../replica/registry/seams.js';
+import type { CommandVerifier, VerifiedCommand } from '../../replica/registry/seams.js';
 import { describeSegment, type PathSegment } from '../../fields/format.js';
-import { adoptState, isState, resetMachineState } from '../../fields/machine-state.js';
+import { isState, resetMachineState } from '../../fields/machine-state.js';
 import { getClassSources, hasPrivateMethods } from '../../fields/private-fields.js';
 import { getTable, hideTables } from '../../fields/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 import { instantiate } from '../../realm/realm.js';
+import { bindEvents } from '../../replica/events/bind-events.js';
 
 /** One run of a command, with copies of its output. */
 class ObservedRun implements Trace {
   events: unknown[] = [];
   requests: unknown[] = [];
-  command: RunningCommand | undefined;
+  changes: TracedChanges | undefined;
   readonly failure: { readonly thrown: unknown } | undefined;
   /** The result or error, as the caller would receive it. */
   readonly reply: unknown;
@@ -44,8 +43,8 @@ class ObservedRun implements Trace {
     this.reply = this.#readReply();
   }
 
-  begin(command: RunningCommand): void {
-    this.command = command;
+  begin(changes: TracedChanges): void {
+    this.changes = changes;
     this.events = [];
     this.requests = [];
   }
@@ -61,7 +60,7 @@ class ObservedRun implements Trace {
   #readReply(): unknown {
     try {
       if (this.failure) throw this.failure.thrown;
-      return this.#codec.decode(this.command!.result);
+      return this.#codec.decode(this.changes!.result);
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       const data = copyValue(this.#codec, error.data);
@@ -281,7 +280,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     this.#onDiffered = onDiffered;
   }
 
-  run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void {
+  run(transaction: VerifiedCommand, perform: (trace?: Trace) => void): void {
     const { invocation, machine, position } = transaction;
     const command = invocation.method.name;
     // Only the user's code needs the check, which copies the state.
@@ -296,8 +295,8 @@ export class DoubleExecutionVerifier implements CommandVerifier {
   }
 
   /** Runs the command again. Its first run has not committed, so the copy finds the same rows and timers. */
-  #compare(transaction: VerifiedTransaction, first: ObservedRun, before: Uint8Array) {
-    const { invocation, machine, obstacles } = transaction;
+  #compare(transaction: VerifiedCommand, first: ObservedRun, before: Uint8Array) {
+    const { machine, obstacles } = transaction;
     if (!transaction.isRepeatable) return undefined;
     const after = encodeForComparison(machine);
     const copy = after && this.#restoreCopy(machine, before);
@@ -312,7 +311,6 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     const second = withClockOffset(
       () => new ObservedRun(this.#codec, (trace) => transaction.repeatOnCopy(copy, trace)),
     );
-    if (machine.isTransactional) memoizeOutcome(() => adoptState(copy, invocation.method.name));
     const hasSameFields = isRolledBack || areEqualBytes(after, encodeForComparison(copy));
     return (
       createDifference('result', findFirstDifference(first.reply, second.reply)) ??
@@ -320,7 +318,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
       createDifference('timers', findFirstDifference(first.requests, second.requests)) ??
       createDifference(
         'state',
-        findFirstDifference(first.command?.tables?.writes, second.command?.tables?.writes),
+        findFirstDifference(first.changes?.first.tables?.writes, second.changes?.first.tables?.writes),
       ) ??
       createDifference('state', hasSameFields ? undefined : stateDifference(machine, copy))
     );

@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../../base/
 import { type EntityAddress, type MachineId, type MessageError, readMany } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
 import { callHook } from '../../replica/registry/operation.js';
-import type { CommandMethod } from '../../replica/execution/running-command.js';
+import type { CommandMethod } from '../../replica/execution/invocation.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
@@ -119,7 +119,7 @@ function runHook(
   };
   const position = commands.nextPosition(undefined, ERASURE, 'erasure');
   try {
-    commands.execute({ method, key, args: NO_BYTES }, commands.createTransaction(position));
+    commands.execute({ method, key, args: NO_BYTES }, position);
     return undefined;
   } catch (thrown) {
     return toErrorOutcome(codec, thrown);

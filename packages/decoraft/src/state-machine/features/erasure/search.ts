@@ -19,7 +19,7 @@ import { GARBAGE, toOwner } from '../../store/tables/layout.js';
 import { decodeState } from '../../fields/decoder.js';
 import { getAccess } from '../access/declaration.js';
 import type { EntityStore } from '../../store/entities/entity-store.js';
-import type { EntityStores } from '../../store/entities/feature.js';
+import type { EntityStores } from '../../store/entities/entity-stores.js';
 import { listWriters } from '../../store/entities/meter.js';
 import { decodeRecord, type EntityRecord } from '../../store/entities/record.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';

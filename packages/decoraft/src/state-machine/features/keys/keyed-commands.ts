@@ -101,7 +101,7 @@ export class KeyedCommands implements Feature {
     };
     const { commands } = this.#core;
     const method = { machine, name, where, observer: undefined, run };
-    commands.execute({ method, key: undefined, args: NO_BYTES }, commands.createTransaction(position));
+    commands.execute({ method, key: undefined, args: NO_BYTES }, position);
   }
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */

@@ -195,7 +195,7 @@ export class Imports implements Feature {
       return codec.encode(writer.write(data));
     };
     const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
-    const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
+    const result = commands.execute({ method, key, args: call.args }, position);
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
     if (writer?.bookkeeping) this.#commit({ machine: machine.id, key }, writer.bookkeeping, timeMs);

@@ -20,7 +20,7 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import type { CommandMethod } from '../../replica/execution/running-command.js';
+import type { CommandMethod } from '../../replica/execution/invocation.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -28,6 +28,9 @@ import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
 import { ValueSlot } from './value-slot.js';
 import type { Address } from '../../replica/common/delivery.js';
+import { CallContext } from '../../realm/context.js';
+import { runInContext } from '../../realm/realm.js';
+import { PROCESS_SOURCES } from '../../realm/sources.js';
 
 const TABLE: CallTable = {
   name: OPERATOR_NAME,
@@ -76,8 +79,10 @@ export class OperatorCalls implements Feature {
       { machine, method: `an edit of ${machine.name}`, key },
       () => {
         const self = instances.read(key);
-        const tables = this.#core.tables.open(self);
-        return tables ? tables.run(self.instance, () => openSlot(self)) : openSlot(self);
+        const context = new CallContext(undefined, PROCESS_SOURCES, 'an edit');
+        context.instance = self.instance;
+        context.tables = this.#core.tables.open(self);
+        return runInContext(context, () => openSlot(self));
       },
     );
     return { path, key, type, json };
@@ -153,7 +158,7 @@ export class OperatorCalls implements Feature {
         observer: undefined,
         run,
       };
-      const result = commands.execute({ method, key, args: call.args }, commands.createTransaction(position));
+      const result = commands.execute({ method, key, args: call.args }, position);
       this.#report(`edited ${where}`, { machine: machine.id, key }, principal);
       return result;
     });

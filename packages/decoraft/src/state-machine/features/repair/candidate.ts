@@ -27,7 +27,6 @@ import {
   type RepairProposal,
 } from '../../../protocol/index.js';
 import { decodeCall } from '../../replica/machines/decode-call.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { getDefinition } from '../../replica/machines/definition.js';
 import { getApplication } from '../../replica/machines/machine-versions.js';
@@ -46,6 +45,7 @@ import {
 } from './image.js';
 import { type ClassOfMachine, LinkedKeys, listLinkedMachines } from './linked-keys.js';
 import { listEffects, NO_EFFECTS, type Output, Shadow } from './shadow.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 /** The most differing results and messages of one key that are kept. Further ones are only counted. */
 const MAX_OUTPUTS = 3;
@@ -152,7 +152,7 @@ export class Candidate {
   /**
    * The last change, until it has been repeated. That cannot happen within the call that makes the change.
    */
-  #change: RunningCommand | undefined;
+  #change: InstanceChange | undefined;
   #sinceMs = 0;
   readonly #links = new LinkedKeys();
   readonly #mirrors = new WeakMap<EntityReplica, Mirror>();
@@ -200,7 +200,7 @@ export class Candidate {
   *begin(actual: EntityReplica): Generator<void> {
     if (this.#options.releases) this.#sinceMs ||= Math.max(1, actual.time);
     this.#shadow.replica.limits.restore(actual.limits.current);
-    actual.commands.afterChange = (change) => void (this.#change = change);
+    actual.commands.afterChange = ({ first }) => void (this.#change = first);
     for (const tracked of this.#tracked.values()) if (holds(actual, tracked)) moveTo(actual, tracked);
     yield* this.followLinks(actual);
     for (const { id, version } of this.machines.values()) {
@@ -376,7 +376,7 @@ export class Candidate {
     const tracked = this.#find(address);
     if (!tracked) {
       this.#change = undefined;
-      return this.#link(actual, address, listEffects(change));
+      return this.#link(actual, address, listEffects(change.changes));
     }
     const effects = this.#takeChange(tracked);
     const { invocation, position } = change;
@@ -471,7 +471,7 @@ export class Candidate {
 
   #takeChange(tracked: Tracked): Omit<Output, 'outcome'> {
     const change = this.#change!;
-    const effects = listEffects(change);
+    const effects = listEffects(change.changes);
     this.#change = undefined;
     tracked.exists = !change.isDestroyed;
     this.#link(tracked.part, tracked, effects);

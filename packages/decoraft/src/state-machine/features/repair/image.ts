@@ -18,7 +18,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeState } from '../../fields/encoder.js';
 import { encodeMachineState } from '../../fields/machine-state.js';
 import { initialRows } from '../../fields/table-fields.js';
-import type { EntityStores } from '../../store/entities/feature.js';
+import type { EntityStores } from '../../store/entities/entity-stores.js';
 import { decodeRecord, type EntityHeader, type EntityTimer } from '../../store/entities/record.js';
 import type { EntityAddress } from '../../../protocol/index.js';
 import { toPrefixRange } from '../../../rows/index.js';

@@ -16,7 +16,7 @@ import {
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
-import type { Invocation, RunningCommand } from '../../replica/execution/running-command.js';
+import type { Invocation } from '../../replica/execution/invocation.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import { constructAsRecorded, getArguments } from '../../replica/machines/definition.js';
@@ -39,6 +39,7 @@ import {
   readImage,
   scanOwner,
 } from './image.js';
+import type { Changes } from '../../transaction/changes.js';
 
 /** The effects of a command outside of its key, apart from events. */
 export interface Output {
@@ -49,10 +50,10 @@ export interface Output {
 }
 
 /** Returns the effects of a command that has succeeded. */
-export function listEffects(command: RunningCommand): Omit<Output, 'outcome'> {
+export function listEffects({ instances }: Changes): Omit<Output, 'outcome'> {
   return {
-    messages: [command, ...command.nested].flatMap(({ timers }) => timers.messages),
-    nested: command.nested.map(({ machine: { id, key } }) => ({ machine: id, key })),
+    messages: instances.flatMap(({ timers }) => timers.messages),
+    nested: instances.slice(1).map(({ machine: { id, key } }) => ({ machine: id, key })),
   };
 }
 
@@ -207,8 +208,7 @@ export class Shadow {
     try {
       const failure = this.#failures.get(machine);
       if (failure !== undefined) throw new DecoraftError('Internal', failure);
-      const transaction = commands.createTransaction({ ...position, principal, ordinals: { next: 0 } });
-      const result = commands.execute(getInvocation(), transaction);
+      const result = commands.execute(getInvocation(), { ...position, principal, ordinals: { next: 0 } });
       return { outcome: { kind: 'value', value: result }, ...output };
     } catch (thrown) {
       return { outcome: toErrorOutcome(codec, thrown), ...NO_EFFECTS };

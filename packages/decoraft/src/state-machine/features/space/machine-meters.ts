@@ -11,13 +11,12 @@
  */
 import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { claimsRoom } from '../../replica/machines/without-rollback.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { BegunTransaction, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
+import type { BegunCommand, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
 import { type Holding, ShortageError } from '../../replica/common/shortage.js';
 import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
 import { getFields } from '../../fields/machine-state.js';
@@ -86,7 +85,7 @@ export function weighAtOnce(machine: RegisteredMachine): number {
 interface ChargeOptions {
   readonly quotas: GroupLedger;
   readonly meters: Map<MachineId, MachineMeter>;
-  readonly transaction: BegunTransaction;
+  readonly transaction: BegunCommand;
 }
 
 /** The charge for one command. It changes no meter before {@link commit}. */
@@ -133,7 +132,8 @@ class Charge implements CommandMeter {
     else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
-  verify({ machine, obstacles, tables }: RunningCommand, log?: UndoLog): void {
+  verify(rowBytes: number, log?: UndoLog): void {
+    const { machine, obstacles } = this.#options.transaction;
     const { meters, quotas } = this.#options;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
@@ -144,17 +144,17 @@ class Charge implements CommandMeter {
     }
     const shortage =
       quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes) ??
-      quotas.findShortage(obstacles.claimant, 'storedBytes', tables?.addedBytes ?? 0);
+      quotas.findShortage(obstacles.claimant, 'storedBytes', rowBytes);
     if (!shortage) return;
     obstacles.shortage = shortage;
     throw new ShortageError(shortage);
   }
 
-  commit({ invocation, machine, position, tables }: RunningCommand): void {
+  commit(rowBytes: number): void {
+    const { invocation, machine, position } = this.#options.transaction;
     const { meters, quotas } = this.#options;
     const rules = position.semantics.machineMeters;
     const addedBytes = this.#addedBytes;
-    const rowBytes = tables?.addedBytes ?? 0;
     let meter = meters.get(machine.id);
     if (!meter) {
       if (addedBytes <= 0 && rowBytes <= 0) return;
@@ -196,7 +196,7 @@ export class MachineMeters implements Feature {
     return this.#core.semantics.machineMeters;
   }
 
-  readonly openMeter = (transaction: BegunTransaction): CommandMeter | undefined => {
+  readonly openMeter = (transaction: BegunCommand): CommandMeter | undefined => {
     const { machine, position } = transaction;
     const meters = this.#meters;
     if (machine.key !== undefined || !(position.principal?.quotas ?? meters.has(machine.id)))

@@ -23,15 +23,15 @@ import { hasCode, type Principal, unreachable } from '../../../base/index.js';
 import { type Call, IMPORT_MACHINE, type SessionId } from '../../../protocol/index.js';
 import { type BoundOperation, describeCommand } from '../../replica/registry/operation.js';
 import type { CommandPosition } from '../../replica/common/position.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeMachineState } from '../../fields/machine-state.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { Rehearsal } from '../../transaction/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { UndoLog } from '../../fields/undo-log.js';
 import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
+import { Obstacles } from '../../replica/execution/obstacles.js';
+import type { InstanceChange } from '../../transaction/changes.js';
+import { type Rehearsal, Transaction } from '../../transaction/transaction.js';
 
 /** Describes a command that adds data, or may add data. */
 export interface Growth {
@@ -119,27 +119,22 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_DATA : ADDS_NOTHING;
   if (!bound.machine.isTransactional) return createsEntity ? ADDS_DATA : UNKNOWN;
   const machine = instances.read(key);
-  const transaction = core.commands.createTransaction(position).begin({ machine }, invocation);
   const growth = new GrowthObserver(machine.instance);
-  const finding = transaction.rehearse(
-    growth,
-    createRehearsal(core, (command, log) =>
-      createsEntity || !log ? Infinity : growth.countBytes(log, command.timers.requestedArguments),
+  const finding = new Transaction(core, machine, invocation, new Obstacles(position)).rehearse(
+    createRehearsal(core, ({ fields, timers }) =>
+      createsEntity ? Infinity : growth.countBytes(fields.log!, timers.requestedArguments),
     ),
+    growth,
   );
   if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
 
   const copy = instances.keys.copy(key);
   const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
-  return core.commands
-    .createTransaction(position)
-    .begin({ machine: copy }, invocation)
-    .rehearseOnCopy(
-      createRehearsal(
-        core,
-        (command) => encodeMachineState(copy).length + countRequestedBytes(command) - bytesBefore,
-      ),
-    );
+  const rehearsal = createRehearsal(
+    core,
+    (change) => encodeMachineState(copy).length + countRequestedBytes(change) - bytesBefore,
+  );
+  return new Transaction(core, copy, invocation, new Obstacles(position)).rehearse(rehearsal) ?? UNKNOWN;
 }
 
 /**
@@ -149,11 +144,11 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
  */
 function createRehearsal(
   { machines }: ReplicaCore,
-  measure: (command: RunningCommand, log: UndoLog | undefined) => number,
+  measure: (command: InstanceChange) => number,
 ): Rehearsal<Finding> {
   /** Lacks new entities, which always count as growth. */
   const bytesBefore = new Map<RegisteredMachine, number>();
-  const measureNested = (command: RunningCommand): number =>
+  const measureNested = (command: InstanceChange): number =>
     weighAtOnce(command.machine) +
     countRequestedBytes(command) -
     (bytesBefore.get(command.machine) ?? -Infinity);
@@ -162,11 +157,11 @@ function createRehearsal(
       const { id, key = '' } = entity;
       if (machines.getInstances(id).keys?.visit(key).exists) bytesBefore.set(entity, weighAtOnce(entity));
     },
-    inspect(outermost, log) {
+    inspect({ first, instances }) {
       let addedBytes = 0;
-      for (const command of [outermost, ...outermost.nested]) {
+      for (const command of instances) {
         if (command.isDestroyed) continue;
-        const fieldBytes = command === outermost ? measure(command, log) : measureNested(command);
+        const fieldBytes = command === first ? measure(command) : measureNested(command);
         addedBytes += fieldBytes + (command.tables?.addedBytes ?? 0);
       }
       return addedBytes > 0 ? ADDS_DATA : ADDS_NOTHING;
@@ -174,6 +169,6 @@ function createRehearsal(
   };
 }
 
-function countRequestedBytes({ timers }: RunningCommand): number {
+function countRequestedBytes({ timers }: InstanceChange): number {
   return timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
 }

@@ -2,7 +2,7 @@ import type { EventPosition } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/common/entry-result.js';
 import type { NewEvent } from '../../replica/events/event-sink.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntityStores } from '../../store/entities/feature.js';
+import type { EntityStores } from '../../store/entities/entity-stores.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import type { Pauses } from '../pauses/pauses.js';
 import type { MachineRemovals } from '../removal/feature.js';

@@ -41,7 +41,7 @@
  * The error messages in this folder end up in the replicated state, so they can only change with a new version of the
  * semantics: see `semantics/versions.ts`.
  */
-import { assertInvariant, DecoraftError, forbidContext } from '../../../base/index.js';
+import { assertInvariant, DecoraftError, runUserCode } from '../../../base/index.js';
 import {
   type IndexPage,
   type IndexRange,
@@ -143,9 +143,7 @@ export class Workflows implements Feature {
     const type = pins.load(machine, RUN_PART, journal);
     const call = { machine: active, method: `a replay of ${active.name}`, key: id };
     return calls.runLocal(call, () =>
-      runPure(findRealm(type), () =>
-        forbidContext(call.method, () => diagnose(journal, { type, id, codec })),
-      ),
+      runPure(findRealm(type), () => runUserCode(() => diagnose(journal, { type, id, codec })), call.method),
     );
   }
 

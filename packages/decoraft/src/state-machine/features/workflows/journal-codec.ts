@@ -6,9 +6,9 @@ import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../
 import type { EndStatus, RunError } from '../../../protocol/index.js';
 import { toRejection } from '../../replica/registry/operation.js';
 import { checkReplySize, encodeStableError } from '../../replica/execution/replies.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { getSemantics, type Semantics } from '../../semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 interface JournalRecord {
   readonly journal: Journal | undefined;
@@ -16,10 +16,10 @@ interface JournalRecord {
 
 /** Encodes the values of a run. An instance belongs to one command, and must not outlive it. */
 export class JournalCodec {
-  readonly #command: RunningCommand;
+  readonly #command: InstanceChange;
   readonly #record: JournalRecord;
 
-  constructor(command: RunningCommand, record: JournalRecord) {
+  constructor(command: InstanceChange, record: JournalRecord) {
     this.#command = command;
     this.#record = record;
   }

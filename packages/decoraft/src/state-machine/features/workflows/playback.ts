@@ -19,7 +19,8 @@ import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
 import { getSemantics } from '../../semantics/versions.js';
-import { findRealm, runInRealm, type ScopeSlot } from '../../realm/realm.js';
+import { findRealm, runInContext } from '../../realm/realm.js';
+import { CallContext, type ScopeSlot } from '../../realm/context.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -55,7 +56,7 @@ export class Playback {
     this.#options = options;
     this.steps = new StepFactory(codec, getSemantics(journal.semanticsVersion), isTracing);
     this.#context = new WorkflowContext(this.steps, journal);
-    this.instance = createWorkflowInstance(type, id, journal, this.#context);
+    this.instance = createWorkflowInstance(type, id, journal);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
     this.replay = this.#runCode(() => new Replay(() => this.instance.run(...args), this.steps.ledger));
 
@@ -101,7 +102,11 @@ export class Playback {
   }
 
   #runCode<Result>(code: () => Result): Result {
-    return runInRealm(findRealm(this.instance), this.#context.sources, code, this.#scope);
+    const context = new CallContext(findRealm(this.instance), this.#context.sources, 'a workflow');
+    context.instance = this.instance;
+    context.command = this.#context;
+    context.slot = this.#scope;
+    return runInContext(context, code);
   }
 
   #getRepeats(hash: string): Set<number> {

@@ -2,7 +2,6 @@
 import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../base/index.js';
 import { ADVANCE, RESUME, STOP } from '../../../protocol/index.js';
 import type { RequestedTimer } from '../../api/machine.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import {
   getTarget,
   type Journal,
@@ -12,15 +11,16 @@ import {
   type StepTicket,
 } from './journal.js';
 import type { MachineRequest } from './steps.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 /** An instance belongs to one command, and must not outlive it. */
 export class RunMessages {
-  readonly #command: RunningCommand;
+  readonly #command: InstanceChange;
   readonly #journal: Journal;
   readonly #onBehalfOf: LoggedPrincipal | undefined;
 
   /** @param onBehalfOf The principal of the messages. `undefined` makes them new work of the command's caller. */
-  constructor(command: RunningCommand, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
+  constructor(command: InstanceChange, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
     this.#command = command;
     this.#journal = journal;
     this.#onBehalfOf = onBehalfOf;
@@ -95,7 +95,7 @@ export class RunMessages {
 export function readParent({
   group,
   position,
-}: RunningCommand): Pick<Journal, 'parent' | 'seed'> | undefined {
+}: InstanceChange): Pick<Journal, 'parent' | 'seed'> | undefined {
   const reply = position.message?.reply;
   if (!reply) return undefined;
   const [id, { child, step, uuid }] = group.codec.decode(reply.args) as [string, StepTicket];

@@ -9,7 +9,7 @@
 import type { LoggedPrincipal } from '../../../base/index.js';
 import { RESUME, type TimerId } from '../../../protocol/index.js';
 import type { RequestedTimer } from '../../api/machine.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 /** The longest delay of the timer of a running run. It applies if no step is due earlier. */
 const MAX_WAKE_DELAY_MS = 365 * 86_400_000;
@@ -22,11 +22,11 @@ export interface TimerRecord {
 
 /** Sets and cancels the timer of a run. An instance belongs to one command, and must not outlive it. */
 export class RunTimer {
-  readonly #command: RunningCommand;
+  readonly #command: InstanceChange;
   readonly #record: TimerRecord;
   readonly #nowMs: number;
 
-  constructor(command: RunningCommand, record: TimerRecord) {
+  constructor(command: InstanceChange, record: TimerRecord) {
     this.#command = command;
     this.#record = record;
     this.#nowMs = command.position.time;

@@ -9,7 +9,6 @@ import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../.
 import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
 import { findCallOwner } from '../../replica/timers/attribution.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
 import {
@@ -25,6 +24,7 @@ import { readParent, RunMessages } from './run-messages.js';
 import { RunTimer, type TimerRecord } from './run-timer.js';
 import { keepSignal, type SignalRecord } from './signals.js';
 import { recordReply, type StepReply } from './step-replies.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 /** The whole state of a run's entity, apart from the fields of the user's class. */
 export interface RunRecord extends TimerRecord, SignalRecord {
@@ -46,7 +46,7 @@ export function createRunRecord(): RunRecord {
 
 /** The operations on the state of a run. Each command creates its own `Run`. */
 export class Run {
-  readonly command: RunningCommand;
+  readonly command: InstanceChange;
   readonly record: RunRecord;
   readonly codec: JournalCodec;
   readonly #timer: RunTimer;
@@ -55,7 +55,7 @@ export class Run {
   /** The log time of the running command. */
   readonly #nowMs: number;
 
-  constructor(command: RunningCommand, record: RunRecord, retentionMs: number) {
+  constructor(command: InstanceChange, record: RunRecord, retentionMs: number) {
     this.command = command;
     this.record = record;
     this.codec = new JournalCodec(command, record);

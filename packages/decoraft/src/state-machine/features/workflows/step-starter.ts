@@ -2,7 +2,6 @@
 import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import { checkEntityKey, type StableError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
   createLimitError,
@@ -20,12 +19,13 @@ import type { AwaitedStep } from './replay.js';
 import type { RunMessages } from './run-messages.js';
 import type { MachineRequest, ServiceRequest, StepRequest } from './steps.js';
 import { isInterrupted } from './waits.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 export const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
 
 /** The parts of a run that one command works with. */
 export interface RunParts {
-  readonly command: RunningCommand;
+  readonly command: InstanceChange;
   readonly journal: Journal;
   readonly codec: JournalCodec;
   readonly messages: RunMessages;

@@ -4,14 +4,7 @@
  * access to the running command, so the workflow cannot cause an effect that each replay would repeat.
  */
 import { ANONYMOUS, copyPrincipal, DecoraftError, getActor, keyToBytes } from '../../../base/index.js';
-import {
-  type CommandContext,
-  getRunning,
-  type Running,
-  setKey,
-  setRunning,
-  StateMachine,
-} from '../../api/machine.js';
+import { type CommandContext, getRunning, type Running, setKey, StateMachine } from '../../api/machine.js';
 import type { MachineClass } from '../../replica/machines/definition.js';
 import type { Journal } from './journal.js';
 import type { StepFactory } from './step-factory.js';
@@ -64,15 +57,9 @@ export class WorkflowContext implements Running {
   }
 }
 
-export function createWorkflowInstance(
-  type: MachineClass,
-  id: string,
-  journal: Journal,
-  context: WorkflowContext,
-): Runnable {
+export function createWorkflowInstance(type: MachineClass, id: string, journal: Journal): Runnable {
   const instance = instantiate(type as new () => Runnable);
   setKey(instance, id);
-  setRunning(instance, context);
   // The getter `Workflow.startedBy` reads the journal, which this instance does not have.
   Object.defineProperty(instance, 'startedBy', { value: getActor(journal.principal) });
   return Object.defineProperties(instance, getTrackedHelpers(type));

@@ -20,7 +20,6 @@ import {
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
 import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';
@@ -37,6 +36,7 @@ import type {
   WaitOptions,
 } from './steps.js';
 import { getStepFactory, listUserFields, WorkflowContext } from './workflow-instance.js';
+import type { InstanceChange } from '../../transaction/changes.js';
 
 type SignalMethod = (this: Workflow, ...args: unknown[]) => unknown;
 
@@ -485,7 +485,7 @@ export function getJournal(entity: Workflow): Journal | undefined {
 function openRun(entity: Workflow): Run {
   const running = getRunning(entity, 'start');
   if (running instanceof WorkflowContext) return running.refuseEffect();
-  return new Run(running as RunningCommand, entity['$run'], getWorkflowClass(entity).retentionMs);
+  return new Run(running as InstanceChange, entity['$run'], getWorkflowClass(entity).retentionMs);
 }
 
 /** Returns the user's subclass, with its static options. */

@@ -33,7 +33,6 @@ import { resetScope } from '../../realm/realm.js';
 import { findBug } from '../bugs.js';
 import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
 import { findLine, findRunningLine } from '../source-lines.js';
-import { interceptClones } from '../structured-clone.js';
 import { replaceViews } from './results.js';
 import {
   ArrayView,
@@ -69,7 +68,7 @@ export function findLineOfWrite(thrown: unknown): string | undefined {
 }
 
 /**
- * Returns or throws what `read` does.
+ * Returns or throws what `read` does. The user's code must run in a context from `createFieldsContext`.
  *
  * @param read Passes views to the user's code. May be called again, and must then pass equal arguments.
  * @throws {@link WriteRefused}
@@ -137,7 +136,7 @@ export class ReadOnlyRun implements Viewer {
   /** Only throws after a fault. */
   perform<Value>(read: (run: ReadOnlyRun) => Value): Ending<Value> {
     try {
-      return { kind: 'returned', value: interceptClones(undefined, () => read(this)) };
+      return { kind: 'returned', value: read(this) };
     } catch (thrown) {
       rethrowFault(thrown);
       const bug = findBug(thrown);

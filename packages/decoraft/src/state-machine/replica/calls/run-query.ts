@@ -22,8 +22,7 @@ import { detachError, toErrorOutcome } from '../common/entry-result.js';
 import type { EntityIndexes } from '../../store/indexes/entity-indexes.js';
 import type { MachineRegistry } from '../registry/machine-registry.js';
 import type { Features } from '../registry/seams.js';
-import type { TableStores } from '../../store/tables/table-stores.js';
-import { NestedCalls, type NestingGroup, type Root } from '../../transaction/nested-calls.js';
+import { NestedCalls, type Root } from '../../transaction/nested-calls.js';
 import type { NestedPart } from '../../transaction/nested-requests.js';
 import { type InstanceReader, readInstance } from '../execution/read-instance.js';
 import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
@@ -32,10 +31,11 @@ import type { LiveResults, LiveRoot, WatchedResult } from '../live/live-results.
 import type { PartRunner } from '../live/live-run.js';
 import type { Part } from '../live/memos.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
-import type { CommandObserver } from '../execution/running-command.js';
+import type { CommandObserver } from '../execution/invocation.js';
 import { CallFailed, type UserCall, type UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../fields/bugs.js';
 import { findLineOfWrite } from '../../fields/read-only/read-only-run.js';
+import type { CommandGroup } from '../../transaction/group.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
@@ -46,9 +46,8 @@ export interface QueryRunnerOptions {
   readonly machines: MachineRegistry;
   readonly features: Features;
   readonly indexes: EntityIndexes;
-  readonly tables: TableStores;
   readonly rows: GroupRows;
-  readonly nesting: NestingGroup;
+  readonly nesting: CommandGroup;
 }
 
 /** An admitted call of a `@qry` method. */
@@ -228,7 +227,9 @@ export class QueryRunner {
     const createRunner = (nested: NestedCalls): PartRunner => ({
       runPart(each) {
         if (each.id === part.id) return run();
-        return measure(observers.parts, () => nested.runQuery(() => nested.runPart(each as NestedPart)));
+        return measure(observers.parts, () =>
+          nested.runQuery(method, () => nested.runPart(each as NestedPart)),
+        );
       },
     });
     const enter: LiveRoot['enter'] = (work) => {
@@ -260,7 +261,7 @@ export class QueryRunner {
   }
 
   #runMethod({ bound, key, principal, readArguments }: Query): Uint8Array {
-    const { codec, live, nesting, rows, tables } = this.#options;
+    const { codec, live, nesting, rows } = this.#options;
     const machine = bound.instances.read(key);
     const nested = new NestedCalls(nesting, { machine, isLogged: false, principal });
     const call: InstanceReader<Uint8Array> = (self, run) => {
@@ -277,7 +278,7 @@ export class QueryRunner {
     };
     const read = (): Uint8Array => readInstance(machine, bound.where, live.observe(machine), call);
     try {
-      return nested.runQuery(() => tables.read(machine, read));
+      return nested.runQuery(bound.where, read);
     } catch (thrown) {
       reportBug(machine, bound.operation.name, thrown);
       throw thrown;

@@ -43,10 +43,12 @@ export class Obstacles {
   nextPayer: string | undefined;
   /** A machine without rollback cannot run its command again, so its method receives each error at once. */
   canRollBack = true;
-  readonly #position: CommandPosition;
+  /** False if the command has failed before its instance was awake. */
+  hasBegun = false;
+  readonly position: CommandPosition;
 
   constructor(position: CommandPosition) {
-    this.#position = position;
+    this.position = position;
   }
 
   get hasAny(): boolean {
@@ -54,7 +56,7 @@ export class Obstacles {
   }
 
   get claimant(): Claimant & Pick<CommandPosition, 'semantics'> {
-    const { cause, principal, semantics } = this.#position;
+    const { cause, principal, semantics } = this.position;
     return { cause, principal, semantics, cleanup: this.cleanup };
   }
 
@@ -89,7 +91,7 @@ export class Obstacles {
   /** Returns the error with which the command fails, whatever its method has returned or thrown. */
   findError(): DecoraftError | undefined {
     const { shortage, transientError } = this;
-    const { cause } = this.#position;
+    const { cause } = this.position;
     if (transientError && (cause === 'message' || cause === 'timer')) return transientError;
     return shortage && new ShortageError(shortage);
   }

@@ -35,12 +35,8 @@ export interface OpenTables {
   readonly writes: unknown;
   /** Returns the table in the field with this name. */
   get(name: string): AnyTable & { readonly bytes: number };
-  /**
-   * Runs the user's code. Meanwhile, the table fields of `instance`, and no others, use these tables.
-   *
-   * @param instance The machine, or a copy of it.
-   */
-  run<Result>(instance: object, work: () => Result): Result;
+  /** Like {@link get}, for the value of a field. @param instance The machine, or a copy of it. */
+  find(instance: object, field: object): AnyTable | undefined;
   /** Stores the changes. */
   commit(): void;
 }

@@ -34,7 +34,7 @@ export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
 }
 
 /** The parts of a group that its commands need to schedule timers and send messages. */
-export interface SchedulingGroup {
+interface SchedulingGroup {
   readonly timers: Timers;
   readonly codec: ValueCodec;
   readonly machines: {
@@ -58,15 +58,17 @@ export interface SchedulingGroup {
   };
 }
 
-/** The members of `RunningCommand` that its requests use. */
+/** The members of `InstanceChange` that its requests use. */
 interface RequestingCommand {
   readonly group: SchedulingGroup;
   readonly machine: RegisteredMachine;
   readonly obstacles: Obstacles;
   readonly position: Pick<CommandPosition, 'isNested'>;
-  readonly totals: Record<'messageBytes' | 'messageCount' | 'messageWeight' | 'timerWeight', number>;
   readonly newOwner: string | undefined;
-  readonly trace: { noteRequest(request: object): void } | undefined;
+  readonly changes: {
+    readonly totals: Record<'messageBytes' | 'messageCount' | 'messageWeight' | 'timerWeight', number>;
+    readonly trace: { noteRequest(request: object): void } | undefined;
+  };
 }
 
 /**
@@ -109,8 +111,8 @@ export class Requests implements TimerScheduler, Requester {
   /** A message has no ID: the result is 0. */
   schedule(nowMs: number, request: RequestedTimer): TimerId {
     const { args, delayMs, isReserved = false, method, to } = request;
-    const { obstacles, trace } = this.#command;
-    trace?.noteRequest({ schedule: method, delayMs, args, ...to });
+    const { changes, obstacles } = this.#command;
+    changes.trace?.noteRequest({ schedule: method, delayMs, args, ...to });
     if (!Number.isFinite(delayMs) || delayMs < 0) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -136,7 +138,8 @@ export class Requests implements TimerScheduler, Requester {
 
   #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
     const { quotas } = this.#group;
-    const { obstacles, totals } = this.#command;
+    const { obstacles } = this.#command;
+    const { totals } = this.#command.changes;
     const hasOtherPayer = payer.id !== claimant.principal?.id;
     const claim = hasOtherPayer ? { ...claimant, principal: payer } : claimant;
     // A cancelled timer only makes room in the quota that has paid for it.
@@ -154,8 +157,8 @@ export class Requests implements TimerScheduler, Requester {
 
   cancel(id: TimerId): boolean {
     const { messages } = this.#group;
-    const { obstacles, trace } = this.#command;
-    trace?.noteRequest({ cancel: id });
+    const { changes, obstacles } = this.#command;
+    changes.trace?.noteRequest({ cancel: id });
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
       this.#added[id - this.#own.getNextId(this.#machine.id)] ??
@@ -206,7 +209,8 @@ export class Requests implements TimerScheduler, Requester {
 
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
     const { machines, messages, quotas } = this.#group;
-    const { obstacles, totals } = this.#command;
+    const { obstacles } = this.#command;
+    const { totals } = this.#command.changes;
     // This error is not transient: a letter that waited for a removed machine would block its mailbox.
     machines.assertNameNotRemoved(machine);
     const receiver = obstacles.demand(() => machines.getReceiver(machine));

@@ -2,7 +2,7 @@
  * Converts a state from one version to the next. Depends only on the state and on code that the activated table
  * names, so it fails on all replicas or on none.
  */
-import { DecoraftError, forbidContext, getErrorMessageWithoutCode } from '../../../base/index.js';
+import { DecoraftError, runUserCode, getErrorMessageWithoutCode } from '../../../base/index.js';
 import { carryFields, checkFields, findFieldChanges, isPlainObject } from '../../../protocol/index.js';
 import { setKey } from '../../api/machine.js';
 import { decodeState } from '../../fields/decoder.js';
@@ -140,7 +140,7 @@ function callMigrate(
     // An instance of its own, because the registered one may hold a state on some replicas.
     const self = constructLike(instance);
     if (key !== undefined) setKey(self, key);
-    result = runPure(findRealm(self), () => forbidContext(where, () => self.migrate!(old)));
+    result = runPure(findRealm(self), () => runUserCode(() => self.migrate!(old)), where);
   } catch (cause) {
     reportBug({ name, key, onBug }, 'migrate', cause);
     throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });

@@ -15,9 +15,9 @@ import { tally, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 import type { GroupLedger } from './group-ledger.js';
 import type { Features } from '../registry/seams.js';
-import type { TableStores } from '../../store/tables/table-stores.js';
 import type { Timers } from '../timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
+import type { MachineId } from '../../../protocol/index.js';
 
 /**
  * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
@@ -223,7 +223,10 @@ export interface Resources extends ReplicaContext {
   readonly indexes: { readonly isBuilding: boolean };
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
-  readonly tables: TableStores;
+  readonly tables: {
+    readonly isSweeping: boolean;
+    isRewriting(machine: MachineId, key: string | undefined): boolean;
+  };
   readonly timers: Timers;
 }
 

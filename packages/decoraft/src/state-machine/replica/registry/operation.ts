@@ -1,6 +1,6 @@
 import {
   DecoraftError,
-  forbidContext,
+  runUserCode,
   getErrorMessage,
   getErrorMessageWithoutCode,
   isDeeperThan,
@@ -25,11 +25,12 @@ import { UniqueViolation } from '../../fields/index-keys.js';
 import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
-import type { CommandMethod, CommandObserver, Invocation } from '../execution/running-command.js';
+import type { CommandMethod, CommandObserver, Invocation } from '../execution/invocation.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug, restoreNames } from '../../fields/bugs.js';
-import { findRealm, runInRealm } from '../../realm/realm.js';
+import { findRealm, runInContext } from '../../realm/realm.js';
 import { PROCESS_SOURCES } from '../../realm/sources.js';
+import { CallContext } from '../../realm/context.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
@@ -161,13 +162,10 @@ export class BoundOperation implements CommandMethod, CallTarget {
     const parameters = machine.inputs
       .get(operation.id)!
       .filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
+    const context = new CallContext(findRealm(machine.instance), PROCESS_SOURCES, this.#input!.where);
+    context.slot = { isInput: true };
     try {
-      return runInRealm(
-        findRealm(this.machine.instance),
-        PROCESS_SOURCES,
-        () => parseInput(parameters, args, this.where),
-        { isInput: true },
-      );
+      return runInContext(context, () => parseInput(parameters, args, this.where));
     } catch (thrown) {
       reportBug(this.machine, this.name, thrown);
       throw thrown;
@@ -291,7 +289,7 @@ type Method = (...args: readonly unknown[]) => unknown;
 function callMethod(self: StateMachine, name: string, args: readonly unknown[], where: string): unknown {
   try {
     const method = Reflect.get(self, name) as Method;
-    return forbidContext(where, () => method.apply(self, args as unknown[]));
+    return runUserCode(() => method.apply(self, args as unknown[]));
   } catch (thrown) {
     if (thrown === ABORTED || thrown instanceof UniqueViolation) throw thrown;
     restoreNames(thrown);

@@ -1,12 +1,11 @@
 import { DecoraftError, rethrowFault } from '../../../base/index.js';
 import { BUNDLE_PART, type MachineId } from '../../../protocol/index.js';
 import type { CodePin, MachineClass } from '../machines/definition.js';
-import type { CodePins } from '../execution/running-command.js';
 import type { MachineRegistry } from './machine-registry.js';
 import { describeRecovery } from '../machines/mismatches.js';
 
 /** Finds the code for work that outlasts an upgrade. Releases keep it, as they do for old entries of the log. */
-export class PinnedCode implements CodePins {
+export class PinnedCode {
   /** Set when this build has lacked such code. Other replicas may have it, so this one must stop. */
   failure: DecoraftError | undefined;
   readonly #machines: MachineRegistry;
@@ -15,6 +14,7 @@ export class PinnedCode implements CodePins {
     this.#machines = machines;
   }
 
+  /** Names the code that the group has activated, which is the same on all replicas. */
   pin(machine: MachineId, part: string): CodePin {
     const { fingerprint, id, release } = this.#machines.activations.of(machine)!.code!;
     return { code: fingerprint[BUNDLE_PART] ?? fingerprint[part]!, releaseId: id, release };
@@ -25,6 +25,7 @@ export class PinnedCode implements CodePins {
     if (this.#machines.find(id)!.findReleaseId(pin.release) !== pin.releaseId) this.load(id, part, pin);
   }
 
+  /** @throws DecoraftError `SchemaMismatch` if this build lacks the code. That stops the replica. */
   load(id: MachineId, part: string, pin: CodePin): MachineClass {
     const { release, releaseId } = pin;
     const machine = this.#machines.find(id)!;

@@ -1,6 +1,6 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
+ * these interfaces, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
 import type { CheckAccess, Ledger, Principal, RowKey } from '../../../base/index.js';
 import type {
@@ -15,20 +15,20 @@ import type {
   SubscribeProposal,
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
-import type { RunningCommand, Trace } from '../execution/running-command.js';
+import type { Invocation, Trace } from '../execution/invocation.js';
 import type { Address, Backlog, Message } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
-import type { Instances } from './instances.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';
 import type { Section } from '../common/sections.js';
-import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { DebtHolding } from '../execution/debts.js';
 import type { Holding } from '../common/shortage.js';
 import type { WriteObserver } from '../../fields/object-graph.js';
 import type { UndoLog } from '../../fields/undo-log.js';
+import type { Obstacles } from '../execution/obstacles.js';
+import type { CommandPosition } from '../common/position.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
@@ -49,7 +49,7 @@ export interface Feature {
    */
   readonly pausedMachines?: ReadonlySet<MachineId>;
   /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
-  readonly openMeter?: (transaction: BegunTransaction) => CommandMeter | undefined;
+  readonly openMeter?: (command: BegunCommand) => CommandMeter | undefined;
   readonly commandVerifier?: CommandVerifier | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
   readonly nextDueMs?: number;
@@ -62,8 +62,6 @@ export interface Feature {
   runDue?(limit: number, isIdle: boolean): PausableWork | void;
   /** Called at registration, and for each later draft of the class. Throws to refuse it. */
   checkClass?(newest: RegisteredMachine): void;
-  /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
-  host?(machine: VersionedMachine): Instances | undefined;
   /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
   restored?(): void;
   sessionOpened?(session: Session): void;
@@ -71,8 +69,6 @@ export interface Feature {
   sessionRemoved?(id: SessionId): void;
   /** Limits, activated versions or the events that a sink takes may have changed. */
   settingsChanged?(): void;
-  /** Frees memory that the groups of a node share. Called outside of the log. */
-  close?(): void;
 }
 
 export type EntryHandlers = {
@@ -238,8 +234,13 @@ export interface Holder {
   listUsers(): Iterable<string>;
 }
 
-/** The members of a `Transaction` that has begun. */
-export type BegunTransaction = Pick<RunningCommand, 'invocation' | 'machine' | 'obstacles' | 'position'>;
+/** A command whose instance is awake. */
+export interface BegunCommand {
+  readonly invocation: Invocation;
+  readonly machine: RegisteredMachine;
+  readonly obstacles: Obstacles;
+  readonly position: CommandPosition;
+}
 
 /** Charges the data that one command adds. */
 export interface CommandMeter {
@@ -249,14 +250,14 @@ export interface CommandMeter {
   /** Called before a run without an undo log. */
   beforeCheckpoint(): void;
   /** Called after the method, with its undo log if it has one. Throws to roll the command back. */
-  verify(command: RunningCommand, log?: UndoLog): void;
-  commit(command: RunningCommand): void;
+  verify(addedRowBytes: number, log?: UndoLog): void;
+  commit(addedRowBytes: number): void;
 }
 
-export interface VerifiedTransaction extends BegunTransaction {
+export interface VerifiedCommand extends BegunCommand {
   /**
-   * False after a run that has changed other entities, which a second run would find changed. Also false if a quota, a
-   * quota or a unique index has failed the command, because nothing checks those for a copy.
+   * False after a run that has changed other entities, which a second run would find changed. Also false if an index, a
+   * charge or a stored value has failed the command, because nothing checks those for a copy.
    */
   readonly isRepeatable: boolean;
   /** Runs the method again on a copy of the instance, without an undo log. Its output has no effect. */
@@ -266,7 +267,7 @@ export interface VerifiedTransaction extends BegunTransaction {
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
   /** Calls `perform` once, which runs the method on its instance. Throws what that throws. */
-  run(transaction: VerifiedTransaction, perform: (trace?: Trace) => void): void;
+  run(command: VerifiedCommand, perform: (trace?: Trace) => void): void;
 }
 
 /** The features of a replica, indexed by seam, so that a command visits none that it does not need. */

@@ -10,10 +10,8 @@ export function createSingleInstance(
   machine: { readonly active: RegisteredMachine },
   views: MachineViews,
 ): Instances {
-  const wake = () => ({ machine: machine.active });
   return {
     read: () => machine.active,
-    prepareChange: () => wake,
     *endSession(_ended, limit, release) {
       return machine.active.instance.sessionEnded !== undefined && (yield* release(limit));
     },

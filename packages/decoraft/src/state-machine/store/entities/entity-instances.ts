@@ -1,19 +1,23 @@
 import type { Instances } from '../../replica/registry/instances.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import { EntityChange } from './entity-change.js';
 import { EntityVisit } from './entity-visit.js';
 import type { EntityStore } from './entity-store.js';
+import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { TableStores } from '../tables/table-stores.js';
 
 /** A machine with one instance per key. */
-export function createEntityInstances(store: EntityStore, core: ReplicaCore): Instances {
-  const { calls, tables } = core;
+export function createEntityInstances(
+  store: EntityStore,
+  core: ReplicaContext,
+  tables: TableStores,
+): Instances {
+  const { calls } = core;
   return {
     keys: {
       get count() {
         return store.status.count;
       },
       exists: (key) => store.load(key).exists,
-      visit: (key) => new EntityVisit(core, store, key),
+      visit: (key) => new EntityVisit(store, key),
       copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
@@ -26,12 +30,6 @@ export function createEntityInstances(store: EntityStore, core: ReplicaCore): In
       getTimers: (key) => store.load(key),
     },
     read: (key) => store.read(key),
-    prepareChange(invocation, transaction) {
-      const entity = store.load(invocation.key);
-      // Before the call, because a split must note the key also on the replicas that skip the call.
-      store.prepareChange(entity);
-      return () => new EntityChange({ core, store, entity, invocation, transaction });
-    },
     *endSession(ended, limit, release) {
       const maxKeys = ended.principal?.quotas ? Math.min(limit, core.semantics.quotas.runsPerTurn) : limit;
       const keys = store.listOfSession(ended.id, maxKeys);

@@ -9,7 +9,7 @@
  *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
  * - `meter.ts`: the share of each user in an entity, for its quotas.
- * - `entity-change.ts`: an entity within a transaction. `entity-visit.ts`: one that a nested call has reached.
+ * - `entity-visit.ts`: an entity that a nested call has reached.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A constructor or a

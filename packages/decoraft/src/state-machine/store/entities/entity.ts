@@ -18,13 +18,13 @@ import {
 import { weighState } from '../../fields/memory.js';
 import { hideTables } from '../../fields/table-fields.js';
 import { findDeclaredOwner } from '../../replica/timers/attribution.js';
-import { bindEvents } from '../../replica/calls/run-command.js';
 import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer, NONE } from './record.js';
 import { type Indexed, toIndexed } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import { findRealm, runPure } from '../../realm/realm.js';
+import { bindEvents } from '../../replica/events/bind-events.js';
 
 /** The members of `EntityStore` that its entities use. */
 interface Store extends SemanticsSource {

@@ -10,7 +10,6 @@ import type { CommandPosition } from '../../replica/common/position.js';
 import type { Obstacles } from '../../replica/execution/obstacles.js';
 import { type Entries, weighEntries } from '../../replica/common/stored-entries.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
-import type { RunningCommand } from '../../replica/execution/running-command.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import { type Shortage, ShortageError, type Usage } from '../../replica/common/shortage.js';
 import { weighCall } from '../../replica/common/delivery.js';
@@ -208,8 +207,8 @@ export class MeteredCommand {
   }
 
   /** Updates {@link meter} after the command. @throws ShortageError Only if it {@link isExact}. */
-  verify(entries: Entries, { tables, totals }: Pick<RunningCommand, 'tables' | 'totals'>): void {
-    const { argumentBytes, entity, obstacles, position, quotas } = this.#options;
+  verify(entries: Entries, totals: Pick<Usage, 'entities' | 'storedBytes'>): void {
+    const { argumentBytes, entity, obstacles, position, quotas, tables } = this.#options;
     const rowBytes = weighEntries(entity.key, entries) + (tables?.bytes ?? 0);
     const { shares } = this.meter;
     const rules = position.semantics.entityMeters;

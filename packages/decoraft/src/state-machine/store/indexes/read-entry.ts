@@ -1,4 +1,4 @@
-import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
+import { DecoraftError, runUserCode, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
 import { getPartition } from '../../../protocol/index.js';
 import { encodeKey, encodePrefix } from '../../../rows/index.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
@@ -9,7 +9,9 @@ import { encodeKeys } from '../../fields/index-keys.js';
 import { WriteRefused } from '../../fields/read-only/read-only-run.js';
 import type { StoredEntry } from '../../replica/common/stored-entries.js';
 import { reportBug } from '../../fields/bugs.js';
-import { findRealm, runPure } from '../../realm/realm.js';
+import { findRealm, runInContext } from '../../realm/realm.js';
+import { createFixedSources } from '../../realm/sources.js';
+import { createFieldsContext } from '../../fields/structured-clone.js';
 
 type Entry = Omit<StoredEntry, 'index'>;
 type IndexMethod = () =>
@@ -29,10 +31,13 @@ export function runIndexMethod(
   const method = getMachineMember(entity, name) as IndexMethod;
   const read = (): readonly Entry[] =>
     readInstance(entity, where, undefined, (self, run) =>
-      forbidContext(where, () => encodeEntries(run.unwrapResult(method.call(self)), core)),
+      runUserCode(() => encodeEntries(run.unwrapResult(method.call(self)), core)),
     );
   try {
-    const entries = runPure(findRealm(entity.instance), read);
+    const entries = runInContext(
+      createFieldsContext(findRealm(entity.instance), createFixedSources(0), where),
+      read,
+    );
     if (isLocal && entries !== LEFT_OUT) assertInPartition(entries, getPartition(entity.key!, true));
     return entries;
   } catch (cause) {

@@ -1,6 +1,5 @@
 import { DecoraftError, type OrderedKey } from '../../../base/index.js';
 import { decodeKey } from '../../../rows/index.js';
-import { withTables } from '../../api/table.js';
 import { decodeState } from '../../fields/decoder.js';
 import { getTable, initialRows } from '../../fields/table-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -71,11 +70,9 @@ export class CallTables implements OpenTables {
     return table;
   }
 
-  run<Result>(instance: object, work: () => Result): Result {
-    return withTables((field) => {
-      const name = this.#machine.tables.find((each) => getTable(instance, each) === field);
-      return name === undefined ? undefined : this.get(name);
-    }, work);
+  find(instance: object, field: object): OpenTable | undefined {
+    const name = this.#machine.tables.find((each) => getTable(instance, each) === field);
+    return name === undefined ? undefined : this.get(name);
   }
 
   commit(): void {

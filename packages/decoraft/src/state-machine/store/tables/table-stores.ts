@@ -121,12 +121,6 @@ export class TableStores {
     return new CallTables(this.getStore(machine.id), machine, writer, this.beforeRowChange, totals);
   }
 
-  /** Runs a query or an access rule, which may read the tables of its instance. */
-  read<Result>(machine: RegisteredMachine, work: () => Result): Result {
-    const tables = this.open(machine);
-    return tables ? tables.run(machine.instance, work) : work();
-  }
-
   /** Whether the background work may have rows left to migrate or index. */
   get isSweeping(): boolean {
     return this.#stores.some(({ summary }) => summary.sweepFrom !== undefined);

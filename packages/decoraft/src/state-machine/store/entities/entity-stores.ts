@@ -3,10 +3,15 @@ import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/registry/instances.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
-import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/registry/seams.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
+import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { TableStores } from '../tables/table-stores.js';
+import type { EntityIndexes } from '../indexes/entity-indexes.js';
+import type { Messages } from '../../replica/messages/messages.js';
+import type { GroupLedger } from '../../replica/messages/group-ledger.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { EndedSession } from './record.js';
 
 export interface EntityStoresOptions {
   /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
@@ -15,10 +20,22 @@ export interface EntityStoresOptions {
 
 const MAX_NAMED_KEYS = 20;
 
-type Core = ReplicaCore<CoreOptions & EntityStoresOptions>;
+export interface StoringGroup extends ReplicaContext {
+  readonly indexes: EntityIndexes;
+  readonly messages: Messages;
+  readonly quotas: GroupLedger;
+  readonly tables: TableStores;
+}
+
+interface Core extends StoringGroup {
+  readonly options: EntityStoresOptions;
+  readonly commands: {
+    release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;
+  };
+}
 
 /** The entities of all machines, with their timers and migrations. */
-export class EntityStores implements Feature {
+export class EntityStores {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
   readonly #core: Core;
@@ -27,6 +44,7 @@ export class EntityStores implements Feature {
     this.#core = core;
   }
 
+  /** Called at registration. Returns `undefined` for a single machine. */
   host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
@@ -51,7 +69,7 @@ export class EntityStores implements Feature {
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, this.#core);
+    return createEntityInstances(store, this.#core, tables);
   }
 
   get timerCount(): number {

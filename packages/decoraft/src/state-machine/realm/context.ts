@@ -1,0 +1,75 @@
+/**
+ * # The context of a call
+ *
+ * All that the code of a machine reaches without receiving it: the time, random numbers, `this.context`, tables, other
+ * entities, and the values of its modules. Calls are synchronous, so one variable holds the current context.
+ *
+ * A nested call has a context of its own, and inherits none of those. A time limit may end it without its `finally`
+ * blocks. That does no harm, because the end of the outermost call restores everything: see `runInContext`.
+ */
+import type { ForbiddenScope, Principal } from '../../base/index.js';
+import { createFixedSources, PROCESS_SOURCES, type Sources } from './sources.js';
+
+/** The place for the top-level values of one call, or of all calls of a run. */
+export interface ScopeSlot {
+  /** Set at the first use of such a value. */
+  scope?: object;
+  /** Whether the call runs input schemas, which share their libraries. */
+  readonly isInput?: boolean;
+}
+
+export interface QueryCaller {
+  readonly principal: Principal | undefined;
+  /** Set for a live query, whose result is for this caller only once it has read the principal. */
+  readonly observer: { noteCaller(): void } | undefined;
+}
+
+export class CallContext implements ForbiddenScope {
+  /** The `Realm` of the code's release. Missing for code that runs from its sources. */
+  readonly realm: object | undefined;
+  sources: Sources;
+  /** Names the code in errors. No call may read the context variables of the process. */
+  readonly where: string;
+  storage: ForbiddenScope['storage'];
+  outer: CallContext | undefined;
+  /** Calls with the same slot share their top-level values. By default, a call gets its own on first use. */
+  slot: ScopeSlot | undefined;
+
+  /** The only object that may use {@link command} and {@link tables}. */
+  instance: object | undefined;
+  /** The `Running` of `api/machine.ts`, in a command or a workflow. */
+  command: object | undefined;
+  /** Set in a query or an access rule. */
+  caller: QueryCaller | undefined;
+  /** Finds the rows for the value of a field. */
+  tables: { find(instance: object, field: object): object | undefined } | undefined;
+
+  /** Takes the place of `structuredClone`, if the code may have proxies of the state. */
+  clone: typeof structuredClone | undefined;
+  /** The undo log whose proxies a command has. */
+  log: { abort(): never } | undefined;
+
+  constructor(realm: object | undefined, sources: Sources, where: string) {
+    this.realm = realm;
+    this.sources = sources;
+    this.where = where;
+  }
+
+  /** Leaves only the realm and the time to the code that follows the method of a command. */
+  endMethod(timeMs: number): void {
+    this.sources = createFixedSources(timeMs);
+    this.command = undefined;
+    this.tables = undefined;
+  }
+}
+
+let current = /* @__PURE__ */ new CallContext(undefined, PROCESS_SOURCES, 'the process');
+
+export const getContext = (): CallContext => current;
+
+export const getSources = (): Sources => current.sources;
+
+/** Only for `runInContext`. */
+export function setContext(context: CallContext): void {
+  current = context;
+}

@@ -1,0 +1,51 @@
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { OpenTables } from './open-tables.js';
+
+/** The reason for a run of the user's code: a command, a plain query, a live query, or a check of access. */
+export type RunKind = 'cmd' | 'qry' | 'live' | 'rule';
+
+/** Measures the runs of a method or access rule, which must not nest. Must not throw or touch the state. */
+export interface CommandObserver {
+  started(): void;
+  ended(hasFailed: boolean): void;
+}
+
+/** Code of a machine that runs as a transaction: a `@cmd` method, or a hook such as `sessionEnded()`. */
+export interface CommandMethod {
+  readonly machine: RegisteredMachine;
+  readonly name: string;
+  /** `machine.method` */
+  readonly where: string;
+  /** Decodes the arguments, for the report of a fault. */
+  readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
+  readonly observer: CommandObserver | undefined;
+  /**
+   * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
+   * command.
+   *
+   * @returns The encoded result.
+   */
+  readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+}
+
+/** A method with the instance and the arguments of one command. */
+export interface Invocation {
+  readonly method: CommandMethod;
+  /** `undefined` for a single machine. */
+  readonly key: string | undefined;
+  readonly args: Uint8Array;
+}
+
+/** The members of `Changes` that the checks of development compare. */
+export interface TracedChanges {
+  readonly result: Uint8Array;
+  readonly first: { readonly tables: OpenTables | undefined };
+}
+
+/** Receives the output of a command as the user's code has passed it, for the checks of development. */
+export interface Trace {
+  /** Called for each run. The output of earlier runs is discarded. */
+  begin(changes: TracedChanges): void;
+  noteEvent(event: object): void;
+  noteRequest(request: object): void;
+}

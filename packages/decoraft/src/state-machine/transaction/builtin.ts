@@ -1,0 +1,69 @@
+import { CallContext } from '../realm/context.js';
+import { findRealm, runInContext } from '../realm/realm.js';
+import { SeededSources } from '../realm/sources.js';
+import type { CommandPosition } from '../replica/common/position.js';
+import type { Invocation, Trace } from '../replica/execution/invocation.js';
+import { Obstacles } from '../replica/execution/obstacles.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import { Changes } from './changes.js';
+import { callMethod, checkAccess, type Command, observe } from './command.js';
+import { assertRoomForEvents, commit, storeOutput } from './commit.js';
+import type { CommandGroup } from './group.js';
+import { NestedCalls } from './nested-calls.js';
+
+/**
+ * A command of one of Decoraft's own machines, which have no rollback: see `without-rollback.ts`. So all checks precede
+ * the method, which runs once and calls no other entity.
+ */
+export class BuiltinCommand implements Command {
+  readonly isRepeatable = true;
+  readonly group: CommandGroup;
+  readonly machine: RegisteredMachine;
+  readonly invocation: Invocation;
+  readonly obstacles: Obstacles;
+  readonly position: CommandPosition;
+
+  constructor(group: CommandGroup, machine: RegisteredMachine, invocation: Invocation, obstacles: Obstacles) {
+    this.group = group;
+    this.machine = machine;
+    this.invocation = invocation;
+    this.obstacles = obstacles;
+    this.position = obstacles.position;
+  }
+
+  /** Returns the stored changes, or throws what the method throws. */
+  run(): Changes {
+    const { group, invocation, machine, obstacles } = this;
+    const { principal } = this.position;
+    assertRoomForEvents(this, machine);
+    if (principal) checkAccess(this, new NestedCalls(group, { machine, isLogged: true, principal }));
+    group.views.prepareChange(machine.id);
+    machine.pending.reset(machine.instance);
+    const changes = new Changes(group, obstacles);
+    changes.add(machine, invocation).meter = group.features.openMeter?.(this);
+    try {
+      observe(this, (trace) => runMethod(changes, trace));
+    } catch (thrown) {
+      // The changed fields remain, and may refer to the new rows and timers.
+      storeOutput(changes.first);
+      throw thrown;
+    }
+    commit(changes);
+    return changes;
+  }
+
+  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void {
+    const changes = new Changes(this.group, new Obstacles(this.position));
+    changes.add(copy, this.invocation, this.machine);
+    runMethod(changes, trace);
+  }
+}
+
+function runMethod(changes: Changes, trace: Trace | undefined): void {
+  const { invocation, machine, obstacles, position } = changes.first;
+  const sources = new SeededSources(position, () => position.time);
+  const context = new CallContext(findRealm(machine.instance), sources, invocation.method.where);
+  changes.trace = trace;
+  obstacles.canRollBack = false;
+  runInContext(context, () => callMethod(changes, context));
+}

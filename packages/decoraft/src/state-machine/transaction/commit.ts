@@ -1,0 +1,145 @@
+/** The steps that follow the method of a command, in their order. Each only reads its {@link Changes}. */
+import { rethrowFault } from '../../base/index.js';
+import { createFieldsContext } from '../fields/structured-clone.js';
+import { findRealm, runInContext } from '../realm/realm.js';
+import { createFixedSources } from '../realm/sources.js';
+import { isHook } from '../replica/common/delivery.js';
+import type { NewEvent } from '../replica/events/event-sink.js';
+import type { Changes, InstanceChange } from './changes.js';
+import { assertUniqueKeys, commitRecord } from './records.js';
+
+/** Checks that the group has room for the timers, messages and events. The method cannot catch these errors. */
+export function checkOutput({ events, first, instances, obstacles }: Changes): void {
+  // A user above its quota must be able to destroy an entity, even if that notifies another.
+  if (!first.isDestroyed) obstacles.shortage ??= obstacles.debt;
+  const error = obstacles.findError();
+  if (error) throw error;
+  if (events.length === 0) return;
+  for (const source of new Map(instances.map(({ machine }) => [machine.id, machine])).values())
+    obstacles.demand(() => assertRoomForEvents(first, source, events));
+}
+
+/**
+ * @param events Missing before the method has run.
+ * @throws ShortageError If a receiver of events, such as a named subscription, has no room.
+ */
+export function assertRoomForEvents(
+  { group, invocation, position: { cause } }: Pick<InstanceChange, 'group' | 'invocation' | 'position'>,
+  source: InstanceChange['machine'],
+  events?: readonly NewEvent[],
+): void {
+  if (isHook(cause)) return;
+  for (const sink of group.features.sinks)
+    if (sink.isActive) sink.assertRoom(source, invocation.method.name, events, cause !== 'client');
+}
+
+/**
+ * Does all that can still fail, and makes the fields final. Must run in the realm of the first instance.
+ *
+ * An exact charge needs the final fields, and may still refuse them. Such entities come first, because they have kept
+ * their encoded states, from which they can wake again.
+ */
+export function prepare(changes: Changes): void {
+  const { first, instances } = changes;
+  for (const change of instances) {
+    if (change === first) prepareFields(change);
+    else prepareInOwnRealm(change);
+  }
+  for (const change of instances) if (change.record?.charge?.isExact) finishFields(change);
+  assertUniqueKeys(changes);
+  for (const change of instances) if (!change.hasFinalFields) finishFields(change);
+}
+
+function prepareFields({ fields, invocation, meter, tables }: InstanceChange): void {
+  if (!fields.log?.isAborted) meter?.verify(tables?.addedBytes ?? 0, fields.log);
+  fields.prepare(invocation.method.name);
+}
+
+/** Storing an object runs its getters. */
+function prepareInOwnRealm(change: InstanceChange): void {
+  const { invocation, machine, position } = change;
+  const sources = createFixedSources(position.time);
+  const context = createFieldsContext(findRealm(machine.instance), sources, invocation.method.where);
+  runInContext(context, () => prepareFields(change));
+}
+
+function finishFields(change: InstanceChange): void {
+  const { changes, fields, group, isDestroyed, record } = change;
+  rethrowFault();
+  fields.commit();
+  change.hasFinalFields = true;
+  fields.addChangesTo(group.calls.digest.running);
+  if (!isDestroyed) record?.charge?.verify(record.entries, changes.totals);
+}
+
+/** Restores the fields of all instances. Nothing else has been stored. */
+export function rollBack({ instances }: Changes): void {
+  for (const { fields, hasFinalFields, record } of instances) {
+    if (!hasFinalFields) fields.rollBack();
+    else if (record?.charge?.isExact) record.stored.entity.machine = undefined;
+  }
+}
+
+/** Stores all changes. Runs no code of the user and checks nothing, so it cannot end halfway. */
+export function commit(changes: Changes): void {
+  for (const change of changes.instances) {
+    const { meter, record, tables } = change;
+    meter?.commit(tables?.addedBytes ?? 0);
+    record?.stored.beforeCommit?.();
+    storeOutput(change);
+    if (record) commitRecord(change, record);
+  }
+  changes.obstacles.position.ordinals.next += changes.eventCount;
+  addToDigest(changes);
+}
+
+export function storeOutput({ requests, tables }: InstanceChange): void {
+  tables?.commit();
+  requests?.commit();
+}
+
+/** Fields and rows are added where they are stored. */
+function addToDigest({ eventDigest, group, instances, result }: Changes): void {
+  const digest = group.calls.digest.running.addBytes(result);
+  if (eventDigest) digest.addWord(eventDigest.value);
+  for (const { isDestroyed, newOwner, requests } of instances) {
+    digest.addWord(Number(isDestroyed));
+    if (newOwner !== undefined) digest.addText(newOwner);
+    requests?.addRequestsTo(digest);
+  }
+}
+
+/** Checks the subscribers of the changed entities, and then publishes. Must follow the call that has committed. */
+export function announce(changes: Changes): void {
+  const { calls, features } = changes.group;
+  const { guard } = features;
+  const guarded = changes.instances.filter(
+    ({ machine, record }) => record && guard?.hasSubscribersToCheck(machine),
+  );
+  // The command has succeeded, so a fault of an access rule must not fail it. The events follow the last check.
+  for (const changed of guarded)
+    calls.addStep(() => {
+      guard!.changed(changed.machine);
+      if (changed === guarded.at(-1)) publish(changes);
+    });
+  if (guarded.length === 0) publish(changes);
+}
+
+/** Publishes the events, and removes the rest of the destroyed instances. */
+function publish({ events, first, group, instances, obstacles }: Changes): void {
+  const { effects, features, messages, subscriptions, tables } = group;
+  const { machine, position } = first;
+  for (const { isDestroyed, machine: changed } of instances) {
+    if (!isDestroyed) continue;
+    messages.cancelTimers({ machine: changed.id, key: changed.key });
+    tables.destroy(changed);
+  }
+  // The letters of this instance may wait for a quota that no longer applies to them.
+  if (obstacles.cleanup === 'begins') messages.wake({ machine: machine.id, key: machine.key });
+  for (const event of events) {
+    const at = { index: position.index, ordinal: event.ordinal };
+    effects.addNotices(subscriptions.publish(event.key, at, event.value));
+    for (const sink of features.sinks)
+      if (sink.isActive) effects.addNotices(sink.publish(event, at, position.time));
+  }
+}

@@ -1,0 +1,26 @@
+import type { Subscriptions } from '../replica/events/subscriptions.js';
+import type { MachineViews } from '../replica/execution/machine-views.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { PinnedCode } from '../replica/registry/pinned-code.js';
+import type { Features } from '../replica/registry/seams.js';
+import type { Timers } from '../replica/timers/timers.js';
+import type { EntityStores, StoringGroup } from '../store/entities/entity-stores.js';
+import type { Receivers } from './receivers.js';
+
+export interface NestedChangeListener {
+  /** Called before another entity gets its first command of a run, which may roll back. Must change nothing. */
+  readonly beforeNestedChange?: (entity: RegisteredMachine) => void;
+}
+
+/** The members of `ReplicaCore` that calls use, and with them Decoraft's own base classes. */
+export interface CommandGroup extends StoringGroup {
+  readonly entities: EntityStores;
+  readonly features: Features;
+  readonly options: NestedChangeListener;
+  readonly pins: PinnedCode;
+  readonly receivers: Receivers;
+  readonly subscriptions: Subscriptions;
+  readonly timers: Timers;
+  readonly views: MachineViews;
+  readonly readClock: () => number;
+}
