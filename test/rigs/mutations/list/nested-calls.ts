@@ -127,4 +127,11 @@ export const NESTED_CALLS: readonly Mutation[] = [
     find: 'else if (isBuilding(thrown)) watch.store.markStale();',
     replace: '',
   },
+  {
+    name: 'nested calls: a getter adds changes after the checks',
+    file: `${MACHINE}/transaction/command.ts`,
+    find: 'context.endMethod(position.time);',
+    replace: '',
+    test: 'test/state-machine/nested/contexts.test.ts',
+  },
 ];
