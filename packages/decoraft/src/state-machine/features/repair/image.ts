@@ -22,8 +22,8 @@ import type { EntityStores } from '../../store/entities/entity-stores.js';
 import { decodeRecord, type EntityHeader, type EntityTimer } from '../../store/entities/record.js';
 import type { EntityAddress } from '../../../protocol/index.js';
 import { toPrefixRange } from '../../../rows/index.js';
-import { toOwner } from '../../store/tables/layout.js';
-import type { TableStore } from '../../store/tables/table-store.js';
+import { toOwner } from '../../store/directory.js';
+import type { TableStore } from '../../store/machine-store.js';
 
 const ROWS_PER_PAGE = 1_000;
 const ROWS_PER_READ = 256;

@@ -1,7 +1,7 @@
 import { bytesToKey, keyToBytes, type RowChange, type RowKey, type RowRange } from '../../../base/index.js';
 import { hasSlot, type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
-import { readEntityKey, readOwner, toSlotRows } from '../../store/tables/layout.js';
-import type { TableStore } from '../../store/tables/table-store.js';
+import { readEntityKey, readOwner, toSlotRows } from '../../store/directory.js';
+import type { TableStore } from '../../store/machine-store.js';
 import type { CopyItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import { type Copy, parseChange } from './split-state.js';

@@ -4,10 +4,10 @@ import type { MachineRow, RowDecoder } from '../../../rows/index.js';
 import { getTable } from '../../fields/table-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listConversions, type MigrationStep } from '../../replica/machines/row-migration.js';
-import { decodeDirectory, type Directory, type TableHead, toOwner, toTablePrefix } from './layout.js';
-import { Overlay } from './overlay.js';
-import { getConstruction } from './summary.js';
-import type { TableStore } from './table-store.js';
+import { decodeDirectory, type Directory, type TableHead, toOwner, toTablePrefix } from '../directory.js';
+import { Overlay } from '../row-changes.js';
+import { getConstruction } from '../summary.js';
+import type { TableStore } from '../machine-store.js';
 
 /** The memory of a decoded directory, and of each head in it. */
 const PART_BYTES = 320;

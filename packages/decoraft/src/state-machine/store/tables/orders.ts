@@ -4,7 +4,7 @@ import { decodeKey, encodeKey, type KeySpace, type MachineRow, mayBeShortened } 
 import type { AnyIndex } from '../../api/table.js';
 import { encodeCountedPrefix } from '../../fields/index-keys.js';
 import { getConstraints, listIndexKeys } from '../../fields/table-fields.js';
-import { ENTRIES, VALUES } from './layout.js';
+import { ENTRIES, VALUES } from '../directory.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
 

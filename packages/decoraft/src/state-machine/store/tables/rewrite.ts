@@ -11,10 +11,10 @@ import { type EncodedRow, encodeRow } from '../../fields/table-fields.js';
 import { CallFailed, type UserCalls } from '../../replica/execution/user-calls.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import { Draft } from './draft.js';
-import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
+import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from '../directory.js';
 import { readContent } from './row-content.js';
 import { TableRows } from './table-rows.js';
-import type { TableStore } from './table-store.js';
+import type { TableStore } from '../machine-store.js';
 
 /** Receives the error of the user's migration or index function, for the first row of a table that has failed. */
 export type FailureListener = (table: TableRows, key: OrderedKey, thrown: unknown) => void;

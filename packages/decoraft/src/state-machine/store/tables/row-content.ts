@@ -4,7 +4,7 @@ import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index
 import { decodeState } from '../../fields/decoder.js';
 import { measureBytes } from '../../fields/memory.js';
 import { copyTemplate, createTemplate, NO_TEMPLATE } from '../../fields/template.js';
-import { decodeStoredRow, findKeyStart } from './layout.js';
+import { decodeStoredRow, findKeyStart } from '../directory.js';
 
 export interface RowContent {
   /** See `StoredRow.version`. */

@@ -9,7 +9,7 @@ import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { type EncodedRow, encodeRow } from '../../fields/table-fields.js';
 import { UniqueViolation } from '../../fields/index-keys.js';
-import { decodeStoredRow, toTablePrefix } from './layout.js';
+import { decodeStoredRow, toTablePrefix } from '../directory.js';
 import type { Writer } from '../../replica/execution/open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';

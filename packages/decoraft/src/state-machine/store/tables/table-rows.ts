@@ -15,7 +15,7 @@ import {
   type TableHead,
   toTablePrefix,
   VALUES,
-} from './layout.js';
+} from '../directory.js';
 import type { RowContent } from './row-content.js';
 
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */

@@ -44,7 +44,7 @@ import type { VersionedMachine } from '../../replica/machines/versioned-machine.
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
-import { CallTables, type RowListener } from './call-tables.js';
+import { CallTables, type RowListener } from './instance-tables.js';
 import { Draft } from './draft.js';
 import type { Writer } from '../../replica/execution/open-tables.js';
 import { continueSweep } from './rewrite.js';
@@ -55,9 +55,9 @@ import {
   readSummary,
   type Summary,
   writeSummary,
-} from './summary.js';
+} from '../summary.js';
 import type { TableRows } from './table-rows.js';
-import { TableStore } from './table-store.js';
+import { TableStore } from '../machine-store.js';
 import { reportBug } from '../../fields/bugs.js';
 
 /** The part of a snapshot that tables need in addition to their rows. */

@@ -7,7 +7,7 @@ import { Draft } from './draft.js';
 import { type Command, OpenTable, type Write } from './table-methods.js';
 import type { OpenTables, Writer, WriteTotals } from '../../replica/execution/open-tables.js';
 import { TableRows } from './table-rows.js';
-import type { TableStore } from './table-store.js';
+import type { TableStore } from '../machine-store.js';
 
 /** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
 export type RowListener = (machine: RegisteredMachine, table: string, key: OrderedKey) => void;

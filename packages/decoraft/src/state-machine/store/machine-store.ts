@@ -5,15 +5,15 @@ import {
   type Row,
   type RowKey,
   type RowRange,
-} from '../../../base/index.js';
-import type { MachineId } from '../../../protocol/index.js';
-import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
-import { Digest } from '../../fields/digest.js';
-import { ACCESS } from '../../fields/read-trace.js';
-import type { WatchedRows } from '../../replica/live/live-results.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+} from '../../base/index.js';
+import type { MachineId } from '../../protocol/index.js';
+import { type MachineRows, toPrefixRange } from '../../rows/index.js';
+import { Digest } from '../fields/digest.js';
+import { ACCESS } from '../fields/read-trace.js';
+import type { WatchedRows } from '../replica/live/live-results.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { VersionedMachine } from '../replica/machines/versioned-machine.js';
+import type { ReplicaContext } from '../replica/registry/replica-context.js';
 import {
   decodeDirectory,
   type Directory,
@@ -22,10 +22,10 @@ import {
   OWNERS,
   readOwner,
   toTablePrefix,
-} from './layout.js';
-import type { RowChange, RowReader } from './overlay.js';
+} from './directory.js';
+import type { RowChange, RowReader } from './row-changes.js';
 import { createSummary } from './summary.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Semantics } from '../semantics/versions.js';
 
 /** The stored rows of all tables of one machine, across its entities. Runs no code of the user. */
 export class TableStore {

@@ -25,10 +25,10 @@ import {
   DecoraftError,
   type RowKey,
   type RowRange,
-} from '../../../base/index.js';
-import { getSlot, readMany, SLOT_COUNT, type SlotRange } from '../../../protocol/index.js';
-import { decodeText, encodeText, encodeUint32 } from '../../../rows/index.js';
-import type { EncodedRow } from '../../fields/table-fields.js';
+} from '../../base/index.js';
+import { getSlot, readMany, SLOT_COUNT, type SlotRange } from '../../protocol/index.js';
+import { decodeText, encodeText, encodeUint32 } from '../../rows/index.js';
+import type { EncodedRow } from '../fields/table-fields.js';
 
 const DIRECTORY_FORMAT = 1;
 

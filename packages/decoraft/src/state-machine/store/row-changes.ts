@@ -1,4 +1,4 @@
-import type { RowKey, RowRange } from '../../../base/index.js';
+import type { RowKey, RowRange } from '../../base/index.js';
 import {
   createSortedMap,
   getRangeAfter,
@@ -6,7 +6,7 @@ import {
   type MachineRows,
   scanMap,
   type SortedMap,
-} from '../../../rows/index.js';
+} from '../../rows/index.js';
 
 /** A scan without a limit of its own reads this many stored rows at once. */
 const ROWS_PER_READ = 64;

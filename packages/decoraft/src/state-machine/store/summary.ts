@@ -1,5 +1,5 @@
-import type { ByteReader, ByteWriter, RowKey } from '../../../base/index.js';
-import { type OperationTable, readMany } from '../../../protocol/index.js';
+import type { ByteReader, ByteWriter, RowKey } from '../../base/index.js';
+import { type OperationTable, readMany } from '../../protocol/index.js';
 
 /** A version of a machine, and the arguments that its constructor received. */
 type Construction = Required<Pick<OperationTable, 'arguments' | 'version'>>;
