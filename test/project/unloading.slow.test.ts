@@ -61,11 +61,7 @@ it('a node frees the old release after a switch, and loads it only for its runs'
   const replaced = new WeakRef(first.load());
   const { replica } = cluster.node('a').groupStatus;
   const sweeps: number[] = [];
-  cluster
-    .node('a')
-    .on('versionChanged', () =>
-      sweeps.push(...Array.from(replica.entities.stores.values(), (store) => store.migrationDueMs)),
-    );
+  cluster.node('a').on('versionChanged', () => sweeps.push(replica.sweeps.nextDueMs));
   await cluster.during(cluster.node('a').releaseUpgrades());
   await cluster.until('the switch', () => cluster.node('a').releases['till'] === 2);
   await cluster.pass(2_000);

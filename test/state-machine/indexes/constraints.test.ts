@@ -67,12 +67,12 @@ describe('an index over entities', () => {
 });
 
 describe('an index of a table', () => {
-  it('refuses a unique key that another row has, and lets the command continue', () => {
+  it('refuses a unique key that another row has, after the method has returned', () => {
     const list = testMachine(new GuestList());
     list.seat(1, 'ada@example.com', []);
     list.seat(1, 'ada@example.com', ['tea']);
     expect(() => list.seat(2, 'ada@example.com', [])).toThrow(taken('email'));
-    expect([list.trySeat(2, 'ada@example.com'), list.trySeat(2, 'bob@example.com')]).toEqual([false, true]);
+    expect(() => list.trySeat(2, 'ada@example.com')).toThrow(taken('email'));
     list.free(1);
     expect(list.trySeat(3, 'ada@example.com')).toBe(true);
   });

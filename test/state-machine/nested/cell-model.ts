@@ -23,6 +23,8 @@ export class Model {
     const before = structuredClone(this.#cells);
     try {
       const sum = this.#run(address, steps, []);
+      for (const { rows } of this.#cells.values())
+        if (hasDuplicates([...rows.values()])) throw new Error('duplicate value');
       for (const [each, { isDestroyed }] of this.#cells) if (isDestroyed) this.#cells.delete(each);
       for (const machine of ['cells', 'others'])
         if (hasDuplicates(this.#listNames(machine))) throw new Error('duplicate name');
@@ -53,7 +55,6 @@ export class Model {
     if (step.kind === 'add') cell.sum += step.number;
     if (step.kind === 'toggle' && !cell.flags.delete(step.number)) cell.flags.add(step.number);
     if (step.kind === 'row') cell.rows.set(step.number, cell.sum);
-    if (hasDuplicates([...cell.rows.values()])) throw new Error('duplicate value');
     if (step.kind === 'delete') cell.rows.delete(step.number);
     if (step.kind === 'clear') cell.rows.clear();
     if (step.kind === 'name') cell.name = step.number;

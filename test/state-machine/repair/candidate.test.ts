@@ -113,7 +113,7 @@ describe('a candidate', () => {
     const page = bank.replica.indexes.machines
       .get(ACCOUNTS)!
       .open('byCents', '')
-      .readPages({ min: 13, limit: 9 });
+      .readPage({ min: 13, limit: 9 });
     expect(JSON.stringify(page)).toContain('ada');
     expect(await bank.find(1)).toEqual([]);
   });

@@ -56,6 +56,18 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect([log.read(({ values }) => values.get('run')), paths]).toEqual([3, ['.values[0].value']]);
   });
 
+  it('a snapshot keeps the size of a table from its own moment', () => {
+    const log = new TableLog(create);
+    const twin = new TableLog(create);
+    for (const each of [log, twin]) each.run((self) => self.add(3));
+    const views = [log.replica.view(), twin.replica.view()] as const;
+    log.run((self) => self.add(1));
+    expect(views[0].hashesNow()).toEqual(views[1].hashesNow());
+    for (const view of views) view.close();
+    twin.replica.restore(log.replica.snapshot());
+    expect(twin.read(({ words }) => words.size)).toBe(4);
+  });
+
   it('values are frozen copies of all that a field can hold', () => {
     const log = new TableLog(create);
     const value = {
@@ -116,6 +128,20 @@ it('a machine that is not transactional keeps the rows from before an error, lik
   const log = new TableLog(() => new (define(Unprotected))());
   expect(() => log.run((self) => [self.add(2), fail()])).toThrow('failed');
   expect(log.read(({ count, words }) => [count, words.size])).toEqual([2, 2]);
+});
+
+it('a command may swap two unique keys, but not take back one that it has passed on', () => {
+  class Names extends Scripted {
+    names = table<number, string, 'name'>({ indexes: { name: { key: (name) => name, unique: true } } });
+  }
+  define(Names);
+  const log = new TableLog<Names>(() => new Names());
+  log.run(({ names }) => [names.set(1, 'ada'), names.set(2, 'bob')]);
+  log.run(({ names }) => [names.set(1, 'bob'), names.set(2, 'ada')]);
+  expect(() => log.run(({ names }) => [names.delete(1), names.set(3, 'bob'), names.set(1, 'bob')])).toThrow(
+    'AlreadyExists',
+  );
+  expect(log.read(({ names }) => [names.get(1), names.size])).toEqual(['bob', 2]);
 });
 
 it('refuses classes whose tables cannot work', () => {

@@ -105,6 +105,9 @@ describe.each([
     expect(effects).toContainEqual(expect.objectContaining({ kind: 'row-failed', code: 'AlreadyExists' }));
     expect(log.read(({ prices }) => prices.size)).toBe(2);
     expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');
+    log.run(({ prices }) => [prices.set(1, 6), prices.set(1, 5)]);
+    log.run(({ prices }) => [prices.set(3, 5), prices.clear(), prices.set(4, 5)]);
+    expect(log.read(({ prices }) => prices.size)).toBe(1);
   });
 
   it.each(['command', 'sweep'])('a Map moves into a table, across a later migration, by a %s', (cause) => {

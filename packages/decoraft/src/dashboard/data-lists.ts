@@ -22,7 +22,7 @@ export function listEntities({ id, inspector, replica }: InspectedMachine, reque
   if (index) {
     const readByIndex: ItemList['readNext'] = (cursor) => {
       const range = { ...toRange(request, cursor), allowIncomplete: true };
-      const pages = indexer.open(index, `${inspector.name}.${index}`).readPages(range);
+      const pages = [indexer.open(index, `${inspector.name}.${index}`).readPage(range)];
       const { items, next } = mergePages(pages, range, () => undefined);
       return { item: toItem(items[0]?.entity), next };
     };

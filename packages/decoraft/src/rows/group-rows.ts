@@ -20,8 +20,9 @@ export interface MachineRows {
    * Sets or deletes a row without reading it, for a kind of row that is never deferred.
    *
    * @param before Must be its current value. `undefined` stands for no row, as it does in `after`.
+   * @returns 32 bits of the hash of the new row; 0 for a deletion.
    */
-  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void;
+  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): number;
   delete(key: RowKey): void;
   /**
    * Like {@link set}, for a value that often changes again before it is read. Until the row is saved,
@@ -89,8 +90,8 @@ export class GroupRows {
       set: (key, value) => this.#store.set(prefix + key, value),
       replace: (key, before, after) => {
         // The caller cannot have seen the value of a hidden row.
-        if (this.hidden.has(machine)) this.#store.set(prefix + key, after);
-        else this.#store.replace(prefix + key, before, after);
+        const current = this.hidden.has(machine) ? this.#store.get(prefix + key) : before;
+        return this.#store.replace(prefix + key, current, after)?.words[0] ?? 0;
       },
       delete: (key) => this.#store.set(prefix + key, undefined),
       defer: (key, source) => this.#store.defer(prefix + key, source),

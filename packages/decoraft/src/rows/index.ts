@@ -34,6 +34,7 @@ export { createSortedMap, MemoryDatabase, scanMap, type SortedMap } from './memo
 export {
   decodeKey,
   encodeKey,
+  encodeKeys,
   encodePrefix,
   type KeyKind,
   hashString,

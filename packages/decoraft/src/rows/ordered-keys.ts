@@ -53,6 +53,17 @@ export function encodeKey(key: unknown, place: string, kind: KeyKind = 'table'):
   return encodeParts(key, place, kind) + (Array.isArray(key) ? TUPLE_END : SCALAR_END);
 }
 
+/** Encodes the `keys` of an entity or row in an index. Equal keys count once. @throws DecoraftError `InvalidArgument` */
+export function encodeKeys(keys: unknown, place: string, maxKeys: number): readonly RowKey[] {
+  if (!Array.isArray(keys)) refuse(place, `keys must be an array, got ${typeof keys}`);
+  const encoded = new Set<RowKey>();
+  for (const key of keys) {
+    encoded.add(encodeKey(key, place, 'index'));
+    if (encoded.size > maxKeys) refuse(place, `the limit is ${maxKeys} keys; return fewer`);
+  }
+  return [...encoded];
+}
+
 /** Returns the bytes with which the keys of an index begin that have this prefix, and its number of parts. */
 export function encodePrefix(
   prefix: unknown,

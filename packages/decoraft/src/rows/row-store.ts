@@ -65,9 +65,9 @@ export class RowStore {
   }
 
   /** Like {@link set}, for a row that is not deferred, and whose current value is `before`. */
-  replace(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): void {
+  replace(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): RowDigest | undefined {
     if (before) this.totals.add(digestRow(key, before), -1);
-    if (before ?? value) this.#add(this.#top, key, value);
+    return (before ?? value) && this.#add(this.#top, key, value);
   }
 
   /** The row must not be deferred already. */

@@ -97,7 +97,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     test: 'test/state-machine/tables/upgrades.test.ts',
     title: 'timers and the end of a session wait for an index',
     file: `${MACHINE}/replica/messages/capacity.ts`,
-    find: '!core.tables.isRewriting(machine, key)',
+    find: '!core.sweeps.isRewriting(machine, key)',
     replace: 'false',
   },
   {

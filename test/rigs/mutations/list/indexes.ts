@@ -12,9 +12,9 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: a page includes entities that have moved',
     test: 'test/state-machine/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/state-machine/store/indexes/index-rows.ts',
-    find: 'if (this.#ownership.holds(this.#machine, entity) && !isOutdated)',
-    replace: 'if (!isOutdated)',
+    file: 'packages/decoraft/src/state-machine/store/indexes/machine-indexes.ts',
+    find: 'if (ownership.holds(this.#store.id, entity))',
+    replace: 'if (entity)',
   },
   {
     name: 'indexes: a page continues beyond the end that a part has read',
@@ -49,8 +49,8 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: an entity that a new index cannot cover refuses all commands',
     test: 'test/state-machine/indexes/builds.test.ts',
     file: 'packages/decoraft/src/state-machine/store/indexes/machine-indexes.ts',
-    find: 'if (stored === undefined || hadValidEntry) throw thrown;',
-    replace: 'if (hadValidEntry !== null) throw thrown;',
+    find: 'if (stored === undefined || hadValidEntry) throw error;',
+    replace: 'if (hadValidEntry !== null) throw error;',
   },
   {
     name: 'indexes: a command spoils an entity that a build has not reached',

@@ -61,8 +61,8 @@ export const LINKED_REPAIRS: readonly Mutation[] = [
     focus: 'repairs',
     test,
     file: `${SOURCE}/feature.ts`,
-    find: 'own.map((entries) => ({ ...entries, before: entries.stored })),',
-    replace: '[],',
+    find: 'trial.assertUnique();',
+    replace: '',
   },
   {
     name: 'linked repairs: the command line sends each key alone',

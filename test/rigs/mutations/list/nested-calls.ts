@@ -103,8 +103,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: only the first entity is checked for unique keys',
     test: 'test/state-machine/indexes/constraints.test.ts',
     file: `${MACHINE}/transaction/records.ts`,
-    find: 'indexer.assertUnique(entries, ',
-    replace: 'indexer.assertUnique(entries.slice(0, 1), ',
+    find: 'record.entries, entries, obstacles);',
+    replace: 'record.entries, entries, record === changes.first.record ? obstacles : undefined);',
   },
   {
     name: 'nested calls: a timer misses the end of a build',

@@ -23,8 +23,8 @@ export const PARTITIONS: readonly Mutation[] = [
     name: 'partitions: an entity takes an index key of another partition',
     test: RULES,
     file: `${SOURCE}/state-machine/store/indexes/read-entry.ts`,
-    find: 'isLocal && entries !== LEFT_OUT',
-    replace: 'isLocal && entries.length < 0',
+    find: 'isLocal && own.length > 0',
+    replace: 'isLocal && own.length < 0',
   },
   {
     name: 'partitions: rows move by the hash of their whole key',

@@ -104,10 +104,10 @@ export interface Table<Key extends OrderedKey, Value, Index extends string = nev
   get(key: Key): DeepReadonly<Value> | undefined;
   has(key: Key): boolean;
   /**
-   * Stores a copy of the value, which can be any data that a field can hold.
+   * Stores a copy of the value, which can be any data that a field can hold. If another row still has one of
+   * its keys in a unique index when the command ends, the command fails with `AlreadyExists`.
    *
-   * @throws DecoraftError `InvalidArgument` for other values, and above 1 MiB; `AlreadyExists` if another row has one of
-   *   its keys in a unique index. The table is unchanged then.
+   * @throws DecoraftError `InvalidArgument` for other values, and above 1 MiB. The table is unchanged then.
    */
   set(key: Key, value: DeepReadonly<Value>): void;
   /** Returns whether the row existed. */

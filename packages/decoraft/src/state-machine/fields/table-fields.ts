@@ -1,10 +1,9 @@
 /** Keeps the tables of a machine apart from its other fields, and encodes their rows. */
 import { DecoraftError, runUserCode, type OrderedKey, type RowKey } from '../../base/index.js';
-import { decodeKey, encodeKey } from '../../rows/index.js';
+import { decodeKey, encodeKeys } from '../../rows/index.js';
 import { MAX_COUNT_PREFIX } from '../../protocol/index.js';
 import type { IndexConstraints } from '../api/decorators.js';
 import { type AnyIndex, TableField } from '../api/table.js';
-import { encodeKeys } from './index-keys.js';
 import { encodeState } from './encoder.js';
 import { copyState, Intake } from './intake.js';
 import { runReadOnly } from './read-only/read-only-run.js';
@@ -16,18 +15,12 @@ const MAX_VALUE_BYTES = 2 ** 20;
 const MAX_INDEX_NAME_LENGTH = 100;
 /** A part of the stored format, like the size of a value. */
 const MAX_INDEX_KEYS = 1_000;
-/** Begins an item of {@link EncodedRow.entries} that is not an entry. No encoded name begins with this byte. */
-export const COUNTED = '\xff';
 
 /** A row that is valid for its table. */
 export interface EncodedRow {
   readonly key: RowKey;
-  /**
-   * For each key of the row in an index: the name of the index, then that key. If the index counts its entries, a second
-   * item has {@link COUNTED}, `countPrefix` as one byte, and the same entry. So the row can leave the counts after a
-   * release has removed the index.
-   */
-  readonly entries: readonly RowKey[];
+  /** The keys of the row in each index, by the name of the index. */
+  readonly indexKeys: Readonly<Record<string, readonly RowKey[]>>;
   readonly value: Uint8Array;
 }
 
@@ -134,17 +127,12 @@ export function encodeRow(
     const problem = `a value takes ${value.length} bytes, but a row holds ${MAX_VALUE_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);
   }
-  const entries: RowKey[] = [];
+  const indexKeys: Record<string, readonly RowKey[]> = {};
   for (const name of Object.keys(indexes)) {
     const index = indexes[name]!;
-    const { countPrefix } = getConstraints(index);
     const place = `${where}.index('${name}')`;
-    const indexKeys = listIndexKeys(index, { key: decodeKey(key, 0)[0], value: copy }, realm, place);
-    for (const indexKey of encodeKeys(indexKeys, place, MAX_INDEX_KEYS)) {
-      const entry = encodeKey(name, place) + indexKey;
-      entries.push(entry);
-      if (countPrefix !== undefined) entries.push(COUNTED + String.fromCharCode(countPrefix) + entry);
-    }
+    const keys = listIndexKeys(index, { key: decodeKey(key, 0)[0], value: copy }, realm, place);
+    indexKeys[name] = encodeKeys(keys, place, MAX_INDEX_KEYS);
   }
-  return { key, entries, value };
+  return { key, indexKeys, value };
 }

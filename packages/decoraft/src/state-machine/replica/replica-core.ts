@@ -70,6 +70,7 @@ import { MachineViews } from './execution/machine-views.js';
 import { ReplicaView } from './snapshot/replica-view.js';
 import { type ChunksBySection, decodeSections, type Section, type SectionData } from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { Sweeps } from '../store/sweep/sweeps.js';
 import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
 import type { Semantics } from '../semantics/versions.js';
@@ -135,6 +136,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly tables: TableStores = new TableStores(this);
   readonly indexes: EntityIndexes = new EntityIndexes(this);
   readonly entities: EntityStores = new EntityStores(this);
+  readonly sweeps: Sweeps = new Sweeps(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows: GroupRows;
@@ -143,6 +145,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
   readonly sections: Section[] = [
     this.tables.section,
+    this.sweeps.section,
     this.messages.section,
     this.quotas.section,
     this.calls.section,
@@ -207,7 +210,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       rows: this.rows,
       nesting: this,
     });
-    this.upgrades = new Upgrades({ ...common, rows: this.rows });
+    this.upgrades = new Upgrades({ ...common, rows: this.rows, sweeps: this.sweeps });
     this.sections.push(this.upgrades.history.section);
     machines.register(SEMANTICS_NAME, createSemanticsMachine());
   }
@@ -268,7 +271,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Like {@link nextDueMs}, without messages. */
   get #nextWorkMs(): number {
     if (this.sessions.firstEnded) return 0;
-    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs, this.entities.nextDueMs);
+    const { entities, sweeps, tables, timers } = this;
+    let dueMs = Math.min(timers.nextDueMs, entities.nextDueMs, tables.nextDueMs, sweeps.nextDueMs);
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -517,6 +521,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Frees the rows and their files. The replica cannot be used afterwards. */
   close(): void {
     this.entities.close();
+    this.tables.close();
     this.rows.close();
   }
 
@@ -598,8 +603,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Does the work that is due before the entry's proposal. */
   *#runDue(limit: number, isIdle: boolean): PausableWork {
     yield* this.#fireTimers(limit);
-    if (this.tables.nextDueMs <= this.#time) yield* this.tables.runDue(isIdle);
-    if (this.entities.nextDueMs <= this.#time) yield* this.entities.runDue(limit, isIdle);
+    if (this.entities.nextDueMs <= this.#time) yield* this.entities.fireTimers(limit);
+    // In an entry with commands, a round of background work would delay those.
+    if (isIdle && this.tables.nextDueMs <= this.#time) this.tables.collectGarbage();
+    if (isIdle) yield* this.sweeps.runDue();
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }

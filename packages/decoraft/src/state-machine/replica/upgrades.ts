@@ -26,6 +26,7 @@ import { type ApplyEffects, type MigrationFailed, SUSPENDED } from './common/ent
 import type { Subscriptions } from './events/subscriptions.js';
 import type { PausableWork } from './common/pausable.js';
 import type { Features } from './registry/seams.js';
+import type { Sweeps } from '../store/sweep/sweeps.js';
 import type { TableStores } from '../store/tables/table-stores.js';
 import type { MachineRegistry } from './registry/machine-registry.js';
 import {
@@ -48,6 +49,7 @@ export interface UpgradesOptions {
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
   readonly features: Features;
+  readonly sweeps: Sweeps;
   readonly tables: TableStores;
   readonly rows: GroupRows;
 }
@@ -288,7 +290,7 @@ export class Upgrades {
 
   /** Also ends the subscriptions whose clients would not understand the new events. */
   #commit(prepared: readonly Prepared[], index: number): void {
-    const { effects, live, subscriptions, tables } = this.#options;
+    const { effects, live, subscriptions, sweeps, tables } = this.#options;
     for (const { after, runnable } of prepared) {
       const machine = this.#machines.find(runnable.id)!;
       const replaced = machine.active;
@@ -297,12 +299,11 @@ export class Upgrades {
       machine.freeState(replaced);
     }
     this.#machines.activations.activate(...prepared.map(({ after }) => after));
-    for (const { after, before, runnable } of prepared) {
+    for (const { after, before } of prepared) {
       effects.addEffects([describeUpgrade(before, after, index)]);
       if (!before) continue;
-      if (before.behaviour !== after.behaviour)
-        this.#machines.getInstances(runnable.id).behaviourChanged?.(before.behaviour);
       tables.switched(before, after);
+      sweeps.switched(before, after);
       effects.addNotices(subscriptions.endMismatched(before));
     }
     live.invalidateAll();

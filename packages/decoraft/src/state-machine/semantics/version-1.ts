@@ -176,10 +176,15 @@ export const VERSION_1 = {
   releases: {
     /** The releases of each application that a group remembers, with the arguments of their machines. */
     maxKept: 4,
-    /** The pace at which entities migrate. A command waits for at most one step. */
-    slowSweep: { keysPerStep: 20, intervalMs: 100 },
-    /** The pace while an index or a failed entity waits for the migration. */
-    fastSweep: { keysPerStep: 100, intervalMs: 20 },
+  },
+
+  /** A command waits for at most one round. Its budget counts rows of tables, and a large row counts as several. */
+  sweeps: {
+    slow: { budget: 40, intervalMs: 100 },
+    /** The pace while an index, a table or a failed entity may wait for the sweep. */
+    fast: { budget: 200, intervalMs: 20 },
+    /** Visiting an entity counts as this many rows. */
+    instanceCost: 2,
   },
 
   /** The limits of `ref`, for one command or query with all its nested calls. */
@@ -197,8 +202,6 @@ export const VERSION_1 = {
     maxWrittenBytes: 16 * MIB,
     /** Limits the memory of one call of `range`: 1,000 rows of the largest size would take a gigabyte. */
     maxRangeBytes: 16 * MIB,
-    /** The most rows that one round of background work migrates and indexes. A large row counts as several. */
-    rewrittenRowsPerRound: 200,
     /** The most rows of cleared tables that one round deletes, for each machine. */
     deletedRowsPerRound: 1_000,
     /** A round ends when its rows reach this size, even if it could take more rows. */

@@ -1,136 +1,160 @@
 import {
-  areEqualBytes,
   assertInvariant,
+  type DecoraftError,
   NO_BYTES,
+  type OrderedKey,
   type Row,
   type RowKey,
   type RowRange,
 } from '../../base/index.js';
 import type { MachineId } from '../../protocol/index.js';
-import { type MachineRows, toPrefixRange } from '../../rows/index.js';
+import { getRangeAfter, type MachineRow, type MachineRows, toPrefixRange } from '../../rows/index.js';
 import { Digest } from '../fields/digest.js';
 import { ACCESS } from '../fields/read-trace.js';
 import type { WatchedRows } from '../replica/live/live-results.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { MigrationStep } from '../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../replica/machines/versioned-machine.js';
 import type { ReplicaContext } from '../replica/registry/replica-context.js';
-import {
-  decodeDirectory,
-  type Directory,
-  encodeDirectory,
-  GARBAGE,
-  OWNERS,
-  readOwner,
-  toTablePrefix,
-} from './directory.js';
-import type { RowChange, RowReader } from './row-changes.js';
-import { createSummary } from './summary.js';
 import type { Semantics } from '../semantics/versions.js';
+import { decodeDirectory, Directories, type Directory, needsRow } from './directory.js';
+import { GARBAGE, isOwner, readEntityKey } from './keys.js';
+import { createSummary, getConstruction } from './summary.js';
 
-/** The stored rows of all tables of one machine, across its entities. Runs no code of the user. */
-export class TableStore {
+export interface RowListeners {
+  /** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
+  beforeRowChange: ((machine: RegisteredMachine, table: string, key: OrderedKey) => void) | undefined;
+}
+
+/** The stored tables and indexes of one machine, across its entities. Runs no code of the user. */
+export class MachineStore {
+  readonly core: ReplicaContext;
   readonly id: MachineId;
+  readonly listeners: RowListeners;
   /** Reads rows without making a running live query depend on them. */
   readonly rows: Pick<MachineRows, 'find' | 'get' | 'list'>;
   /** Reads the same rows. A running live query runs again when a row that it has read here is written. */
   readonly watched: WatchedRows;
+  readonly directories: Directories;
   summary = createSummary();
-  readonly #core: ReplicaContext;
 
-  constructor(core: ReplicaContext, id: MachineId) {
+  constructor(core: ReplicaContext, id: MachineId, listeners: RowListeners) {
     const rows = core.rows.forMachine(id);
-    this.#core = core;
+    this.core = core;
     this.id = id;
-    this.rows = rows;
+    this.listeners = listeners;
+    this.rows = { ...rows, list: (...query) => this.#listSaved(() => rows.list(...query)) };
     this.watched = core.live.watchRows(id, rows);
+    this.directories = new Directories(rows, core.rows.cache);
   }
 
-  readonly noteRead: RowReader = (row) => {
-    const { reads } = this.#core.calls.digest;
-    if (reads.isActive) reads.read(this.id, ACCESS.content, row.key, row.value);
-  };
-
   get rules(): Semantics['tables'] {
-    return this.#core.semantics.tables;
+    return this.core.semantics.tables;
   }
 
   get machine(): VersionedMachine {
-    const machine = this.#core.machines.find(this.id);
-    assertInvariant(machine !== undefined, 'a machine with tables is registered');
+    const machine = this.core.machines.find(this.id);
+    assertInvariant(machine !== undefined, 'a machine with rows is registered');
     return machine;
   }
 
   /** The `hashBehaviour` of the machine's code that the group has activated; 0 before the first activation. */
   get behaviour(): number {
-    return this.#core.machines.activations.of(this.id)?.behaviour ?? 0;
+    return this.core.machines.activations.of(this.id)?.behaviour ?? 0;
   }
 
-  /** Whether there are rows of cleared tables to delete, or rows to migrate and index after a release. */
-  get hasWork(): boolean {
-    return this.summary.ownersWithGarbage > 0 || this.summary.sweepFrom !== undefined;
+  /** Returns the migrations from a version of the machine to the active one, in order. */
+  getMigrationsSince(version: number): readonly MigrationStep[] {
+    const { machine, summary } = this;
+    return machine.getMigrations(getConstruction(summary, version), machine.active);
+  }
+
+  /** Reads a row for a call. */
+  find(key: RowKey): MachineRow | undefined {
+    const row = this.watched.find(key);
+    const { reads } = this.core.calls.digest;
+    if (reads.isActive) reads.read(this.id, ACCESS.content, key, row?.value);
+    return row;
   }
 
   /**
-   * Sets a row that begins with an owner, or deletes it if `value` is `undefined`. Keeps
-   * the summary and the garbage marks in line with the directories.
+   * Yields the rows of a range for a call, until the caller stops.
+   *
+   * @param expectedCount The size of the first read. A live query depends on all rows that were read.
    */
-  write(key: RowKey, value: Uint8Array | undefined): void {
-    this.#change(key, this.rows.get(key), value);
-  }
-
-  #change(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): void {
-    const isDirectory = key === readOwner(key);
-    if (isDirectory)
-      this.#noteDirectoryChange(key, before && decodeDirectory(before), value && decodeDirectory(value));
-    this.#replace(key, before, value);
-  }
-
-  /** Like {@link write}, for a directory that a call has read as `stored`, and has decoded as `before`. */
-  writeDirectory(
-    owner: RowKey,
-    stored: Uint8Array | undefined,
-    before: Directory | undefined,
-    after: Directory,
-  ): void {
-    const value = encodeDirectory(after);
-    if (value && areEqualBytes(value, stored)) return;
-    this.#noteDirectoryChange(owner, before, after);
-    this.#replace(owner, stored, value);
-  }
-
-  /** Like {@link write}, for the other rows that a call has changed. */
-  writeChanges(changes: ReadonlyMap<RowKey, RowChange>): void {
-    const rowDigest = new Digest();
-    // A sum, because the order of the writes has no effect.
-    let sum = 0;
-    for (const [key, { after: value, before }] of changes) {
-      this.#replace(key, before, value);
-      rowDigest.value = value ? 1 : 0;
-      rowDigest.addText(key).addBytes(value ?? NO_BYTES);
-      sum = (sum + rowDigest.value) | 0;
+  *scan(range: RowRange, expectedCount: number): Iterable<MachineRow> {
+    const { reads } = this.core.calls.digest;
+    let rest = range;
+    for (let count = 0; ;) {
+      const { rows, stoppedAt } = this.watched.scan(
+        rest,
+        count < expectedCount ? expectedCount - count : count,
+      );
+      for (const row of rows) {
+        if (reads.isActive) reads.read(this.id, ACCESS.content, row.key, row.value);
+        yield row;
+      }
+      if (!stoppedAt) return;
+      count += rows.length;
+      rest = getRangeAfter(range, stoppedAt.key);
     }
-    this.#core.calls.digest.running.addWord(sum);
   }
 
-  /** Makes the leader log two rows that violate a new unique index. */
-  reportDuplicate(
-    { key = '', name: machine }: Pick<RegisteredMachine, 'key' | 'name'>,
+  /** Copies or deletes a row of any kind that begins with an owner, outside of a transaction. */
+  write(key: RowKey, value: Uint8Array | undefined, before = this.rows.get(key)): void {
+    if (!isOwner(key)) this.replace(key, before, value);
+    else this.replaceDirectory(readEntityKey(key), decodeDirectory(key, before), decodeDirectory(key, value));
+  }
+
+  /** Stores a row that is not a directory, and notifies live queries and a split. Returns a hash of the change. */
+  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): number {
+    const hash = this.watched.replace(key, before, after);
+    this.core.features.ownership.noteRowChange(this.id, key);
+    return after ? hash : new Digest().addText(key).value;
+  }
+
+  /** Like {@link replace}. Also updates the summary and the garbage mark. The hash only covers the emptied tables. */
+  replaceDirectory(key: string | undefined, before: Directory, after: Directory): number {
+    const { hasGarbage, heads, owner } = after;
+    if (!needsRow(before) && !needsRow(after)) return 0;
+    this.directories.set(key, after);
+    this.core.live.find(this.id)?.invalidateRow(owner);
+    this.core.features.ownership.noteRowChange(this.id, owner);
+    this.#addToSummary(after, 1);
+    this.#addToSummary(before, -1);
+    if (hasGarbage && !before.hasGarbage) this.watched.replace(GARBAGE + owner, undefined, NO_BYTES);
+    if (before.hasGarbage && !hasGarbage) this.watched.replace(GARBAGE + owner, NO_BYTES, undefined);
+    const digest = new Digest();
+    for (const { generation, prefix } of before.heads) {
+      if (heads.some((head) => head.generation === generation)) continue;
+      // `clear()` writes none of the rows that live queries have read. So each has also read the bare prefix.
+      this.core.live.find(this.id)?.invalidateRow(prefix);
+      digest.addText(prefix);
+    }
+    return digest.value;
+  }
+
+  /** Makes the leader log the problem of a stored row. */
+  reportRow(
+    { key = '', name: machine }: RegisteredMachine,
+    code: DecoraftError['code'],
     message: string,
   ): void {
-    const { effects, visibleIndex: index } = this.#core;
-    effects.addEffects([{ kind: 'row-failed', index, machine, key, code: 'AlreadyExists', message }]);
+    const { effects, visibleIndex: index } = this.core;
+    effects.addEffects([{ kind: 'row-failed', index, machine, key, code, message }]);
   }
 
-  /** Starts the background work that migrates and indexes stored rows, from the beginning even if it is in progress. */
-  beginSweep(): void {
-    if (this.summary.tablesByVersion.size > 0) this.summary.sweepFrom = OWNERS;
+  /** Must be called when all rows of the machine are replaced or deleted. */
+  reset(): void {
+    this.summary = createSummary();
+    this.directories.clear();
   }
 
   /** Deletes and returns the first rows of a range: at most `limit`, and fewer if they are large. */
   deleteFirst(range: RowRange, limit: number): readonly Row[] {
     // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
     const rows = this.rows.list(range, limit, 4 * this.rules.bytesPerRound);
-    for (const [key, value] of rows) this.#change(key, value, undefined);
+    for (const [key, value] of rows) this.write(key, undefined, value);
     return rows;
   }
 
@@ -152,9 +176,10 @@ export class TableStore {
     const { directoryCost } = this.rules;
     for (const [mark] of this.rows.list(toPrefixRange(GARBAGE), Math.ceil(budget / directoryCost))) {
       const owner = mark.slice(GARBAGE.length);
-      const directory = this.#readDirectory(owner);
+      const key = readEntityKey(owner);
+      const directory = this.directories.get(key);
       // The garbage is all rows of the owner before, between and after the tables that still have a head.
-      const livePrefixes = Array.from(directory.heads.values(), (head) => toTablePrefix(owner, head));
+      const livePrefixes = directory.heads.map(({ prefix }) => prefix);
       const gapEnds = [...livePrefixes.toSorted(), toPrefixRange(owner).to];
       let gapStart = `${owner}\0`;
       for (const gapEnd of gapEnds) {
@@ -162,35 +187,25 @@ export class TableStore {
         if (remaining <= 0) return;
         gapStart = toPrefixRange(gapEnd).to;
       }
-      this.write(owner, encodeDirectory({ ...directory, hasGarbage: false }));
+      this.replaceDirectory(key, directory, { ...directory, hasGarbage: false });
       remaining -= directoryCost;
     }
   }
 
-  #readDirectory(owner: RowKey): Directory {
-    const bytes = this.rows.get(owner);
-    assertInvariant(bytes !== undefined, 'an owner with a garbage mark has a directory');
-    return decodeDirectory(bytes);
-  }
-
-  #replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    this.watched.replace(key, before, after);
-    this.#core.features.ownership.noteRowChange(this.id, key);
-  }
-
-  /** Updates the summary and the garbage mark of an owner. */
-  #noteDirectoryChange(owner: RowKey, before: Directory | undefined, after: Directory | undefined): void {
-    if (after) this.#addToSummary(after, 1);
-    if (before) this.#addToSummary(before, -1);
-    if (after?.hasGarbage && !before?.hasGarbage) this.watched.replace(GARBAGE + owner, undefined, NO_BYTES);
-    if (before?.hasGarbage && !after?.hasGarbage) this.watched.replace(GARBAGE + owner, NO_BYTES, undefined);
+  /** A list has outdated values for unsaved directories, and their sizes may even decide where it ends. */
+  #listSaved(list: () => readonly Row[]): readonly Row[] {
+    const rows = list();
+    const owners = rows.filter(([key]) => isOwner(key));
+    const unsaved = owners.flatMap(([owner]) => this.directories.findUnsaved(readEntityKey(owner)) ?? []);
+    for (const row of unsaved) row.save();
+    return unsaved.length > 0 ? this.#listSaved(list) : rows;
   }
 
   /** Adds a directory to the counts of the summary, or with -1 subtracts it. */
   #addToSummary({ hasGarbage, heads }: Directory, sign: 1 | -1): void {
     const { summary } = this;
     if (hasGarbage) summary.ownersWithGarbage += sign;
-    for (const { failedBehaviour, version } of heads.values()) {
+    for (const { failedBehaviour, version } of heads) {
       if (failedBehaviour !== 0) summary.failedTables += sign;
       const count = (summary.tablesByVersion.get(version) ?? 0) + sign;
       if (count > 0) summary.tablesByVersion.set(version, count);

@@ -1,30 +1,86 @@
-import type { RowKey, RowRange } from '../../base/index.js';
+/**
+ * # The rows that a transaction changes
+ *
+ * Rows of tables, directories and the rows of all indexes are pending in one value, as `key → (before, after)`. Reads
+ * see the stored rows through that value. Nothing else changes before {@link RowChanges.commit}, so a rollback only
+ * drops the value, even if a time limit has ended the user's code in the middle of a write.
+ */
+import {
+  areEqualBytes,
+  DecoraftError,
+  type OrderedKey,
+  type RowKey,
+  type RowRange,
+} from '../../base/index.js';
 import {
   createSortedMap,
+  decodeKey,
   getRangeAfter,
   type MachineRow,
-  type MachineRows,
   scanMap,
   type SortedMap,
 } from '../../rows/index.js';
+import { initialRows } from '../fields/table-fields.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { Directory } from './directory.js';
+import { findKeyStart, VALUES } from './keys.js';
+import type { MachineStore } from './machine-store.js';
 
-/** A scan without a limit of its own reads this many stored rows at once. */
-const ROWS_PER_READ = 64;
-
-type StoredRows = Pick<MachineRows, 'find' | 'scan'>;
-export type RowReader = (row: Pick<MachineRow, 'key'> & Partial<MachineRow>) => void;
-
-/** The stored and the new value of a row. `undefined` stands for no row. */
-export interface RowChange {
-  readonly before: Uint8Array | undefined;
-  after: Uint8Array | undefined;
+interface Change<Value> {
+  readonly before: Value;
+  after: Value;
 }
 
-/** Shows the stored rows together with changes that are not stored yet. Never writes to the stored rows. */
-export class Overlay {
-  readonly changes = new Map<RowKey, RowChange>();
-  readonly #stored: StoredRows;
-  readonly #onRead: RowReader;
+export interface DirectoryChange extends Change<Directory> {
+  readonly machine: RegisteredMachine;
+}
+
+/** An entry that a command has added to a unique index. */
+interface Claim {
+  readonly index: { readonly id: string; readonly name: string; readonly place: string };
+  readonly entry: RowKey;
+  /** The row that exists while the key of the entry has several holders. */
+  readonly duplicateMark: RowKey;
+}
+
+/** A changed row of a table. It has no bytes if it is deleted. */
+type TableRow = readonly [table: string, key: OrderedKey, bytes: Uint8Array | undefined];
+
+export class RowChanges {
+  /** The calls of `set`, `delete` and `clear` so far, and the size of their rows. A command has limits for both. */
+  writeCount = 0;
+  writtenBytes = 0;
+  readonly #drafts: Draft[] = [];
+
+  /** Returns the changes of one machine, across its entities. */
+  getDraft(store: MachineStore): Draft {
+    const known = this.#drafts.find((draft) => draft.store === store);
+    if (known) return known;
+    const draft = new Draft(store);
+    this.#drafts.push(draft);
+    return draft;
+  }
+
+  /** @throws DecoraftError `AlreadyExists`, which names neither the key nor its holder. */
+  assertUnique(): void {
+    for (const draft of this.#drafts) draft.assertUnique();
+  }
+
+  commit(): void {
+    for (const draft of this.#drafts) draft.commit();
+  }
+}
+
+/** The rows of one machine, with changes that are not stored yet. */
+export class Draft {
+  readonly store: MachineStore;
+  /** One for each instance whose tables were used. */
+  readonly directories: DirectoryChange[] = [];
+  claims: Claim[] = [];
+  /** Describes the older rows with equal unique keys that a rewrite has found. The commit reports them. */
+  readonly duplicates: { readonly machine: RegisteredMachine; readonly message: string }[] = [];
+  /** `undefined` stands for no row. */
+  readonly #rows = new Map<RowKey, Change<Uint8Array | undefined>>();
   /** The changes that are not deletions, sorted. Created by the first scan after a change. */
   #written: SortedMap<Uint8Array> | undefined;
   /**
@@ -34,80 +90,96 @@ export class Overlay {
    */
   #trimmedRanges: Map<string, RowRange> | undefined;
 
-  /** @param onRead Receives each stored row that is read, and each key that has none. */
-  constructor(stored: StoredRows, onRead: RowReader) {
-    this.#onRead = onRead;
-    this.#stored = stored;
+  constructor(store: MachineStore) {
+    this.store = store;
   }
 
   find(key: RowKey): MachineRow | undefined {
-    const change = this.changes.size > 0 ? this.changes.get(key) : undefined;
-    if (change) return change.after && { key, value: change.after };
-    const row = this.#stored.find(key);
-    this.#onRead(row ?? { key });
-    return row;
+    const change = this.#rows.size > 0 ? this.#rows.get(key) : undefined;
+    return change ? change.after && { key, value: change.after } : this.store.find(key);
   }
 
   /** Like `MachineRows.replace`. */
   replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    const change = this.changes.get(key);
+    const change = this.#rows.get(key);
     if (change) change.after = after;
-    else this.changes.set(key, { before, after });
+    else this.#rows.set(key, { before, after });
     if (after) this.#written?.set(key, after);
     else this.#written?.delete(key);
   }
 
-  /** Returns the first `limit` rows of a range. Do not call {@link replace} until the iteration has ended. */
-  scan(range: RowRange, limit: number): Iterable<MachineRow> {
-    return this.changes.size === 0 ? this.#scanStored(range, limit) : this.#merge(range, limit);
+  /** Like `MachineStore.scan`. Do not call {@link replace} until the iteration has ended. */
+  scan(range: RowRange, expectedCount: number): Iterable<MachineRow> {
+    return this.#rows.size === 0 ? this.store.scan(range, expectedCount) : this.#merge(range, expectedCount);
   }
 
-  *#scanStored(range: RowRange, limit: number, rowsPerRead = limit): Iterable<MachineRow> {
-    let rest = range;
-    for (let left = limit; left > 0;) {
-      const wanted = Math.min(left, rowsPerRead);
-      const { rows, stoppedAt } = this.#stored.scan(rest, wanted === Infinity ? ROWS_PER_READ : wanted);
-      for (const row of rows) {
-        this.#onRead(row);
-        yield row;
-      }
-      if (!stoppedAt) return;
-      left -= rows.length;
-      rest = getRangeAfter(range, stoppedAt.key);
+  /** Yields the changed rows of one instance's tables, in the order of their first writes. */
+  *listTableRows({ after, before }: DirectoryChange): Iterable<TableRow> {
+    const heads = [...after.heads, ...before.heads];
+    for (const [key, change] of this.#rows) {
+      const head = heads.find(({ prefix }) => key.startsWith(prefix + VALUES));
+      if (head) yield [head.name, decodeKey(key, findKeyStart(key))[0], change.after];
     }
   }
 
-  *#merge(range: RowRange, limit: number): Iterable<MachineRow> {
+  /** Only new entries count: a holder may keep a duplicate from before its index was unique. */
+  assertUnique(): void {
+    for (const { duplicateMark, entry, index } of this.claims) {
+      const { after, before } = this.#rows.get(entry)!;
+      if (before || !after || !this.find(duplicateMark)) continue;
+      const message = `${index.place}: this value is already taken; choose another one`;
+      throw new DecoraftError('AlreadyExists', message, { data: { indexName: index.name } });
+    }
+  }
+
+  /** Stores the changes, and passes them to a replay, to live queries, to a split and to the digest. */
+  commit(): void {
+    const { store } = this;
+    const { beforeRowChange } = store.listeners;
+    for (const change of beforeRowChange ? this.directories : [])
+      for (const [table, key] of this.listTableRows(change)) beforeRowChange!(change.machine, table, key);
+    // A sum, because the order of the writes has no effect.
+    let hash = 0;
+    for (const [key, { after, before }] of this.#rows) {
+      const isChanged = after ? !areEqualBytes(after, before) : before !== undefined;
+      if (isChanged) hash = (hash + store.replace(key, before, after)) | 0;
+    }
+    for (const { after, before, machine } of this.directories) {
+      if (after !== before) hash = (hash + store.replaceDirectory(machine.key, before, after)) | 0;
+      initialRows.delete(machine.instance);
+    }
+    if (hash !== 0) store.core.calls.digest.running.addWord(hash);
+    for (const { machine, message } of this.duplicates) store.reportRow(machine, 'AlreadyExists', message);
+  }
+
+  *#merge(range: RowRange, expectedCount: number): Iterable<MachineRow> {
+    const isEarlier = (one: MachineRow, other: MachineRow): boolean =>
+      range.isReversed ? one.key > other.key : one.key < other.key;
     const writtenRows = this.#scanWritten(range);
-    const unchangedRows = this.#scanUnchanged(range, limit);
-    let written = takeNext(writtenRows);
-    let unchanged = takeNext(unchangedRows);
-    for (let count = 1; ; count++) {
-      const row = pickEarlier(written, unchanged, range);
-      if (!row) return;
-      yield row;
-      // Return before the next read: a live query would depend on the rows of that read too.
-      if (count === limit) return;
-      if (row === written) written = takeNext(writtenRows);
-      else unchanged = takeNext(unchangedRows);
+    let written = writtenRows.next().value;
+    for (const unchanged of this.#scanUnchanged(range, expectedCount)) {
+      for (; written && isEarlier(written, unchanged); written = writtenRows.next().value) yield written;
+      yield unchanged;
     }
+    if (written) yield written;
+    yield* writtenRows;
   }
 
-  *#scanWritten(range: RowRange): Generator<MachineRow, void> {
+  *#scanWritten(range: RowRange): Generator<MachineRow, undefined> {
     if (!this.#written) {
       this.#written = createSortedMap();
-      for (const [key, { after }] of this.changes) if (after) this.#written.set(key, after);
+      for (const [key, { after }] of this.#rows) if (after) this.#written.set(key, after);
     }
     for (const [key, value] of scanMap(this.#written, range)) yield { key, value };
   }
 
-  /** Yields the stored rows of a range that this overlay has neither replaced nor deleted. */
-  *#scanUnchanged(range: RowRange, rowsPerRead: number): Generator<MachineRow, void> {
+  /** Yields the stored rows of a range that this draft has neither replaced nor deleted. */
+  *#scanUnchanged(range: RowRange, expectedCount: number): Iterable<MachineRow> {
     const rangeId = JSON.stringify(range);
     let hasYielded = false;
     this.#trimmedRanges ??= new Map();
-    for (const row of this.#scanStored(this.#trimmedRanges.get(rangeId) ?? range, Infinity, rowsPerRead)) {
-      if (!this.changes.has(row.key)) {
+    for (const row of this.store.scan(this.#trimmedRanges.get(rangeId) ?? range, expectedCount)) {
+      if (!this.#rows.has(row.key)) {
         hasYielded = true;
         yield row;
       } else if (!hasYielded) {
@@ -115,20 +187,4 @@ export class Overlay {
       }
     }
   }
-}
-
-function takeNext(rows: Iterator<MachineRow, void>): MachineRow | undefined {
-  const next = rows.next();
-  return next.done ? undefined : next.value;
-}
-
-/** Returns the row that comes first in the direction of the range. The two rows have different keys. */
-function pickEarlier(
-  one: MachineRow | undefined,
-  other: MachineRow | undefined,
-  { isReversed }: RowRange,
-): MachineRow | undefined {
-  if (!one || !other) return one ?? other;
-  const isOneEarlier = isReversed ? one.key > other.key : one.key < other.key;
-  return isOneEarlier ? one : other;
 }

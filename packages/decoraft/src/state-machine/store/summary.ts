@@ -1,4 +1,4 @@
-import type { ByteReader, ByteWriter, RowKey } from '../../base/index.js';
+import type { ByteReader, ByteWriter } from '../../base/index.js';
 import { type OperationTable, readMany } from '../../protocol/index.js';
 
 /** A version of a machine, and the arguments that its constructor received. */
@@ -17,8 +17,6 @@ export interface Summary {
   failedTables: number;
   /** The number of machines or entities whose cleared tables still have rows to delete. */
   ownersWithGarbage: number;
-  /** The key at which the background work continues to migrate and index rows; `undefined` if that is not in progress. */
-  sweepFrom: RowKey | undefined;
 }
 
 export function createSummary(): Summary {
@@ -27,7 +25,6 @@ export function createSummary(): Summary {
     constructions: [],
     failedTables: 0,
     ownersWithGarbage: 0,
-    sweepFrom: undefined,
   };
 }
 
@@ -42,11 +39,11 @@ export function getConstruction({ constructions }: Summary, version: number): Co
 }
 
 export function writeSummary(writer: ByteWriter, summary: Summary): void {
-  const { constructions, failedTables, ownersWithGarbage, sweepFrom = '', tablesByVersion } = summary;
+  const { constructions, failedTables, ownersWithGarbage, tablesByVersion } = summary;
   const oldestVersion = getOldestVersion(summary);
   const neededConstructions = constructions.filter(({ version }) => version >= oldestVersion);
   writer.text(JSON.stringify(neededConstructions));
-  writer.u53(failedTables).u53(ownersWithGarbage).text(sweepFrom);
+  writer.u53(failedTables).u53(ownersWithGarbage);
   // The versions are sorted because replicas compare these bytes, and the order of the Map depends on its history.
   const counts = [...tablesByVersion].toSorted(([one], [other]) => one - other);
   writer.u32(counts.length);
@@ -58,7 +55,6 @@ export function readSummary(reader: ByteReader): Summary {
     constructions: JSON.parse(reader.text()) as Construction[],
     failedTables: reader.u53(),
     ownersWithGarbage: reader.u53(),
-    sweepFrom: reader.text() || undefined,
     tablesByVersion: new Map(readMany(reader, () => [reader.u32(), reader.u53()] as const)),
   };
 }

@@ -7,7 +7,7 @@ import { Obstacles } from '../replica/execution/obstacles.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import { Changes } from './changes.js';
 import { callMethod, checkAccess, type Command, observe } from './command.js';
-import { assertRoomForEvents, commit, storeOutput } from './commit.js';
+import { assertRoomForEvents, commit } from './commit.js';
 import type { CommandGroup } from './group.js';
 import { NestedCalls } from './nested-calls.js';
 
@@ -45,7 +45,8 @@ export class BuiltinCommand implements Command {
       observe(this, (trace) => runMethod(changes, trace));
     } catch (thrown) {
       // The changed fields remain, and may refer to the new rows and timers.
-      storeOutput(changes.first);
+      changes.rows.commit();
+      changes.first.requests?.commit();
       throw thrown;
     }
     commit(changes);

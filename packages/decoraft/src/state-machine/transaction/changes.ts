@@ -12,6 +12,7 @@ import type { OpenTables } from '../replica/execution/open-tables.js';
 import { Requests } from '../replica/execution/requests.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { CommandMeter } from '../replica/registry/seams.js';
+import { RowChanges } from '../store/row-changes.js';
 import type { CommandGroup } from './group.js';
 import { type ProtectedFields, UNPROTECTED } from './protect-fields.js';
 import type { RecordChange } from './records.js';
@@ -24,8 +25,6 @@ interface Notification {
 
 /** The amounts that limits and quotas count, for all instances together. */
 class Totals {
-  rowCount = 0;
-  rowBytes = 0;
   messageCount = 0;
   messageBytes = 0;
   messageWeight = 0;
@@ -43,6 +42,8 @@ export class Changes {
 
   /** The instance of the command, and then the entities whose commands it has called. */
   readonly instances: InstanceChange[] = [];
+  /** The rows of all their tables and indexes. */
+  readonly rows = new RowChanges();
   /** The events that have subscribers. */
   readonly events: Notification[] = [];
   /** The number of positions that the events take, and their digest. Both include the events without subscribers. */
@@ -110,14 +111,14 @@ export class InstanceChange implements Running, NotifyingCommand {
     invocation: Invocation,
     original: RegisteredMachine,
   ) {
-    const { group, instances, obstacles, totals } = changes;
+    const { group, instances, obstacles, rows } = changes;
     this.changes = changes;
     this.group = group;
     this.obstacles = obstacles;
     this.position = instances.length === 0 ? obstacles.position : { ...obstacles.position, isNested: true };
     this.invocation = invocation;
     this.machine = machine;
-    this.tables = group.tables.open(original, obstacles, totals);
+    this.tables = group.tables.open(original, obstacles, rows);
   }
 
   get context(): CommandContext {

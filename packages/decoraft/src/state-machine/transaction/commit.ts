@@ -6,7 +6,7 @@ import { createFixedSources } from '../realm/sources.js';
 import { isHook } from '../replica/common/delivery.js';
 import type { NewEvent } from '../replica/events/event-sink.js';
 import type { Changes, InstanceChange } from './changes.js';
-import { assertUniqueKeys, commitRecord } from './records.js';
+import { commitRecord } from './records.js';
 
 /** Checks that the group has room for the timers, messages and events. The method cannot catch these errors. */
 export function checkOutput({ events, first, instances, obstacles }: Changes): void {
@@ -46,7 +46,7 @@ export function prepare(changes: Changes): void {
     else prepareInOwnRealm(change);
   }
   for (const change of instances) if (change.record?.charge?.isExact) finishFields(change);
-  assertUniqueKeys(changes);
+  changes.rows.assertUnique();
   for (const change of instances) if (!change.hasFinalFields) finishFields(change);
 }
 
@@ -82,20 +82,16 @@ export function rollBack({ instances }: Changes): void {
 
 /** Stores all changes. Runs no code of the user and checks nothing, so it cannot end halfway. */
 export function commit(changes: Changes): void {
+  changes.rows.commit();
   for (const change of changes.instances) {
-    const { meter, record, tables } = change;
+    const { meter, record, requests, tables } = change;
     meter?.commit(tables?.addedBytes ?? 0);
     record?.stored.beforeCommit?.();
-    storeOutput(change);
+    requests?.commit();
     if (record) commitRecord(change, record);
   }
   changes.obstacles.position.ordinals.next += changes.eventCount;
   addToDigest(changes);
-}
-
-export function storeOutput({ requests, tables }: InstanceChange): void {
-  tables?.commit();
-  requests?.commit();
 }
 
 /** Fields and rows are added where they are stored. */

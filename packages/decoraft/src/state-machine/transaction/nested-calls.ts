@@ -41,7 +41,6 @@ import { ABORTED } from '../fields/undo-log.js';
 import { detachError } from '../replica/common/entry-result.js';
 import type { PartRunner } from '../replica/live/live-run.js';
 import type { Obstacles } from '../replica/execution/obstacles.js';
-import type { PendingEntries } from '../replica/common/stored-entries.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
 import type { RuleRunner } from '../replica/registry/seams.js';
@@ -64,7 +63,7 @@ import { EntityVisit } from '../store/entities/entity-visit.js';
 import type { Invocation } from '../replica/execution/invocation.js';
 import type { Changes, InstanceChange } from './changes.js';
 import type { CommandGroup } from './group.js';
-import { type StoredEntity, toPendingEntries, updateEntries } from './records.js';
+import { type StoredEntity, updateEntries } from './records.js';
 
 export interface OpenTransaction {
   readonly changes: Changes;
@@ -360,7 +359,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const range = readArguments()[0] as IndexRange;
     const index = this.#openIndex(bound);
     if (action === 'count') return index.count(range);
-    return mergePages(index.readPages(range), range, (value) => this.#group.codec.decode(value));
+    return mergePages([index.readPage(range)], range, (value) => this.#group.codec.decode(value));
   }
 
   #invoke(bound: BoundOperation, key: string, readArguments: () => readonly unknown[]): unknown {
@@ -490,15 +489,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   /** The index shows the commands that have returned within this run. Running ones still have their old entries. */
-  #openIndex(bound: BoundOperation) {
-    const { indexes } = this.#group;
-    const { id } = bound.machine;
-    const pending: PendingEntries[] = [];
-    for (const change of this.#transaction?.changes.instances ?? []) {
-      const isVisible = change.machine.id === id && !this.#isRunning(change);
-      if (isVisible) pending.push(toPendingEntries(change.record!));
-    }
-    return indexes.machines.get(id)!.open(bound.name, bound.where, pending);
+  #openIndex({ machine, name, where }: BoundOperation) {
+    return this.#group.indexes.machines.get(machine.id)!.open(name, where, this.#transaction?.changes.rows);
   }
 }
 

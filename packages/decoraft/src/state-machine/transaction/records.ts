@@ -1,15 +1,15 @@
 /** The record of an entity within a transaction. Only the commit changes its header. */
 import type { SessionId } from '../../protocol/index.js';
-import { type Entries, NO_ENTRIES, type PendingEntries } from '../replica/common/stored-entries.js';
+import { type Entries, NO_ENTRIES } from '../replica/common/stored-entries.js';
 import type { Entity } from '../store/entities/entity.js';
 import type { EntityStore } from '../store/entities/entity-store.js';
 import { MeteredCommand } from '../store/entities/meter.js';
-import type { Changes, InstanceChange } from './changes.js';
+import type { InstanceChange } from './changes.js';
 
 export interface StoredEntity {
   readonly store: EntityStore;
   readonly entity: Entity;
-  /** Precedes the storing of its rows and timers. */
+  /** Precedes the storing of its timers. */
   beforeCommit?(): void;
 }
 
@@ -22,12 +22,13 @@ export interface RecordChange {
   readonly charge: MeteredCommand | undefined;
   /** `undefined` for a new entity. */
   readonly entriesBefore: Entries | undefined;
+  /** The entries that the rows of the transaction show. */
   entries: Entries;
 }
 
 /** Must precede the first command. The entity must be awake. */
 export function openRecord(change: InstanceChange, stored: StoredEntity): RecordChange {
-  const { group, invocation, machine, obstacles, position, tables } = change;
+  const { changes, group, invocation, machine, obstacles, position, tables } = change;
   const { entity, store } = stored;
   const { exists, header } = entity;
   const { version } = store;
@@ -36,6 +37,8 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
   const addsSession = session !== undefined && !header.sessions.includes(session);
   const argumentBytes = invocation.args.length;
   const { quotas } = group;
+  const entries = exists ? store.indexer.complete(header.entries, machine) : header.entries;
+  store.indexer.update(changes.rows, entity.key, header.entries, entries);
   return {
     stored,
     hasNewFields: !exists || header.version !== version,
@@ -52,34 +55,18 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
         argumentBytes,
         addsSession,
       }),
-    entriesBefore: exists ? store.indexer.complete(header.entries, () => machine) : undefined,
-    entries: NO_ENTRIES,
+    entriesBefore: exists ? entries : undefined,
+    entries,
   };
 }
 
 /** Runs the index methods. Follows each command, while its fields can still be undone. */
-export function updateEntries({ isDestroyed, machine, record }: InstanceChange): void {
-  if (!record || record.stored.store.indexer.id === '') return;
-  record.entries = isDestroyed ? NO_ENTRIES : record.stored.store.indexer.read(machine, record.entriesBefore);
-}
-
-export function toPendingEntries({ entries, stored: { entity } }: RecordChange): PendingEntries {
-  return { entity: entity.key, stored: entity.header.entries, after: entries };
-}
-
-export function assertUniqueKeys({ instances, obstacles }: Changes): void {
-  for (const change of instances) {
-    const indexer = change.record?.stored.store.indexer;
-    if (!indexer?.hasUniqueIndexes) continue;
-    const ofClass = instances.filter(({ machine }) => machine.id === change.machine.id);
-    // The first entity of a class checks all of them.
-    if (ofClass[0] !== change) continue;
-    const entries = ofClass.map(({ record }) => ({
-      ...toPendingEntries(record!),
-      before: record!.entriesBefore ?? NO_ENTRIES,
-    }));
-    indexer.assertUnique(entries, obstacles);
-  }
+export function updateEntries({ changes, isDestroyed, machine, obstacles, record }: InstanceChange): void {
+  if (!record) return;
+  const { entity, store } = record.stored;
+  const entries = isDestroyed ? NO_ENTRIES : store.indexer.read(machine, record.entriesBefore);
+  store.indexer.update(changes.rows, entity.key, record.entries, entries, obstacles);
+  record.entries = entries;
 }
 
 export function commitRecord(change: InstanceChange, record: RecordChange): void {

@@ -15,7 +15,7 @@ import type { Address, Message } from '../../replica/common/delivery.js';
 import type { Letter } from '../../replica/messages/message.js';
 import { formatCommand } from '../../replica/messages/selection.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { GARBAGE, toOwner } from '../../store/directory.js';
+import { GARBAGE, toOwner } from '../../store/keys.js';
 import { decodeState } from '../../fields/decoder.js';
 import { getAccess } from '../access/declaration.js';
 import type { EntityStore } from '../../store/entities/entity-store.js';

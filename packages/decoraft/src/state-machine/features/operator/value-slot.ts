@@ -21,7 +21,6 @@ import {
 import type { AnyTable } from '../../api/table.js';
 import { toRejection } from '../../replica/registry/operation.js';
 import type { Semantics } from '../../semantics/versions.js';
-import { UniqueViolation } from '../../fields/index-keys.js';
 import { getTable } from '../../fields/table-fields.js';
 
 /** A property of an object, an element of an array, or an entry of a Map. */
@@ -131,7 +130,7 @@ export class ValueSlot {
     try {
       table.set(key, value);
     } catch (thrown) {
-      throw thrown instanceof UniqueViolation ? thrown : toRejection(thrown, this.#where);
+      throw toRejection(thrown, this.#where);
     }
   }
 

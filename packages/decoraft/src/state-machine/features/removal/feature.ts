@@ -153,7 +153,8 @@ export class MachineRemovals implements Feature {
     this.#resetInstances(machine);
     // One round is enough for most machines.
     rows.deleteHidden(machine, this.#rules.rowsPerRound, this.#rules.bytesPerRound);
-    tables.forget(machine);
+    tables.findStore(machine)?.reset();
+    this.#core.sweeps.running.delete(machine);
     timers.restore(timers.all().filter((pending) => pending.machine !== machine));
     messages.cancelTimersOfMachine(machine);
     messages.wakeAll();

@@ -32,10 +32,9 @@ import {
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
-import type { OpenTables } from '../../replica/execution/open-tables.js';
+import { RowChanges } from '../../store/row-changes.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
-import { NO_ENTRIES, type PendingEntries } from '../../replica/common/stored-entries.js';
-import { getConstraints, getTable } from '../../fields/table-fields.js';
+import { type Entries, NO_ENTRIES } from '../../replica/common/stored-entries.js';
 import { decodeState } from '../../fields/decoder.js';
 import type { EntityStore } from '../../store/entities/entity-store.js';
 import {
@@ -50,14 +49,16 @@ import { type EntityReplica, hashEntity, listStoredFields } from './image.js';
 interface PreparedRepair {
   readonly repair: RepairProposal;
   readonly store: EntityStore;
-  readonly entries: PendingEntries;
+  readonly entries: { readonly stored: Entries; readonly after: Entries };
   /** Missing if the repair destroys the entity. */
   readonly target?: {
     readonly record: Uint8Array;
     readonly copy: RegisteredMachine;
-    readonly tables: OpenTables | undefined;
+    readonly rows: RowChanges;
   };
 }
+
+const NEVER_WAITS = { dependsOnOthers: true, demand: <Result>(check: () => Result): Result => check() };
 
 export class Repairs implements Feature {
   readonly entries: EntryHandlers = {
@@ -126,8 +127,7 @@ export class Repairs implements Feature {
     const entity = store.load(key);
     const stored = entity.header.entries;
     store.prepareChange(entity);
-    if (repair.record.length === 0)
-      return { repair, store, entries: { entity: key, stored, after: NO_ENTRIES } };
+    if (repair.record.length === 0) return { repair, store, entries: { stored, after: NO_ENTRIES } };
     const target = decodeRecord(repair.record);
     const { state } = target;
     this.#assertFits(repair, target);
@@ -139,26 +139,24 @@ export class Repairs implements Feature {
       const copy = store.copy(key, encodeRecord({ header, state }));
       const after = store.indexer.read(copy, stored);
       const record = encodeRecord({ header: { ...header, entries: after }, state });
-      const tables = this.#writeRows(copy, repair);
-      return { repair, store, entries: { entity: key, stored, after }, target: { record, copy, tables } };
+      const rows = this.#writeRows(copy, repair);
+      return { repair, store, entries: { stored, after }, target: { record, copy, rows } };
     });
   }
 
   /** @throws DecoraftError `AlreadyExists` if a unique index refuses the states. Nothing has changed then. */
   #storeAll(prepared: readonly PreparedRepair[]): true {
     const { live } = this.#replica;
-    for (const store of new Set(prepared.map((each) => each.store))) {
-      const own = prepared.filter((each) => each.store === store).map(({ entries }) => entries);
-      store.indexer.assertUnique(
-        own.map((entries) => ({ ...entries, before: entries.stored })),
-        { dependsOnOthers: true, demand: (check) => check() },
-      );
-    }
+    // These changes only serve the check: replacing a record also stores its entries.
+    const trial = new RowChanges();
+    for (const { entries, repair, store } of prepared)
+      store.indexer.update(trial, repair.key, entries.stored, entries.after, NEVER_WAITS);
+    trial.assertUnique();
     for (const { repair, store, target } of prepared) {
       const { key, machine } = repair;
       if (target) store.replace(key, target.record);
       else this.#destroy(store, repair);
-      target?.tables?.commit();
+      target?.rows.commit();
       live.find(machine)?.invalidateEntity(key);
     }
     for (const { repair } of prepared) this.onRepaired?.(repair);
@@ -211,26 +209,20 @@ export class Repairs implements Feature {
     checkFields(table.state, fields, where);
   }
 
-  /** Returns the changed tables, which are not committed yet. */
-  #writeRows(entity: RegisteredMachine, { clearsTables, rows }: RepairProposal): OpenTables | undefined {
-    const tables = this.#replica.tables.open(entity, { demand: (check) => check() });
-    if (!tables) return undefined;
+  /** Returns the changed rows, which are not committed yet. */
+  #writeRows(entity: RegisteredMachine, { clearsTables, rows }: RepairProposal): RowChanges {
+    const changes = new RowChanges();
+    const tables = this.#replica.tables.open(entity, NEVER_WAITS, changes);
+    if (!tables) return changes;
     if (clearsTables) for (const name of entity.tables) tables.get(name).clear();
-    // Rows may exchange their unique keys, so all old ones go first.
-    for (const { key, table } of hasUniqueTable(entity) ? rows : [])
-      tables.get(table).delete(decodeState(key) as OrderedKey);
     for (const { key, table, value } of rows) {
       const rowKey = decodeState(key) as OrderedKey;
       if (value.length > 0) tables.get(table).set(rowKey, decodeState(value));
       else tables.get(table).delete(rowKey);
     }
-    return tables;
+    changes.assertUnique();
+    return changes;
   }
-}
-
-function hasUniqueTable({ instance, tables }: RegisteredMachine): boolean {
-  const indexes = tables.flatMap((name) => Object.values(getTable(instance, name).indexes));
-  return indexes.some((index) => getConstraints(index).unique);
 }
 
 function mergeHeaders(before: EntityHeader, target: EntityHeader, index: number): EntityHeader {

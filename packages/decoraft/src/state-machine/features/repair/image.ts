@@ -22,8 +22,8 @@ import type { EntityStores } from '../../store/entities/entity-stores.js';
 import { decodeRecord, type EntityHeader, type EntityTimer } from '../../store/entities/record.js';
 import type { EntityAddress } from '../../../protocol/index.js';
 import { toPrefixRange } from '../../../rows/index.js';
-import { toOwner } from '../../store/directory.js';
-import type { TableStore } from '../../store/machine-store.js';
+import { toOwner } from '../../store/keys.js';
+import type { MachineStore } from '../../store/machine-store.js';
 
 const ROWS_PER_PAGE = 1_000;
 const ROWS_PER_READ = 256;
@@ -153,7 +153,7 @@ export function* hashEntity(
 }
 
 /** Returns all stored rows of the tables of one instance. */
-export function* scanOwner({ rows }: TableStore, key: string | undefined): Iterable<Row> {
+export function* scanOwner({ rows }: MachineStore, key: string | undefined): Iterable<Row> {
   let range = toPrefixRange(toOwner(key));
   // An instance without a directory has no rows, and this read is much cheaper than a scan.
   if (!rows.get(range.from)) return;

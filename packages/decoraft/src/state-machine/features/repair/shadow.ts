@@ -24,9 +24,6 @@ import { getApplication, toDefinition } from '../../replica/machines/machine-ver
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
 import type { Address, NewMessage } from '../../replica/common/delivery.js';
-import { Draft } from '../../store/tables/draft.js';
-import { rewriteRows } from '../../store/tables/rewrite.js';
-import { TableRows } from '../../store/tables/table-rows.js';
 import { encodeMachineState, restoreMachineState } from '../../fields/machine-state.js';
 import type { EntityStore } from '../../store/entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityTimer } from '../../store/entities/record.js';
@@ -262,7 +259,7 @@ export class Shadow {
     try {
       calls.runLocal({ machine: target, method: `the migration of ${target.name}`, isLarge: true }, () => {
         restoreMachineState(target, migrateState(stored, steps, target));
-        tables.open(target)?.commit();
+        tables.storeInitialRows(target);
       });
     } catch (thrown) {
       this.#failures.set(id, getErrorMessageWithoutCode(thrown));
@@ -280,14 +277,11 @@ export class Shadow {
     target.summary = { ...target.summary, constructions };
     for (const [row] of scanOwner(target, key)) target.write(row, undefined);
     for (const [row, value] of scanOwner(source, key)) target.write(row, new Uint8Array(value));
-    const draft = new Draft(target, machine);
-    if ([...draft.heads.values()].every(({ rewriteAfter }) => rewriteAfter === undefined)) return;
+    const tables = this.replica.tables.open(machine)!;
+    if (!tables.needsRewrite) return;
     const call = { machine, method: `the migration of the rows of ${machine.name}`, key, isLarge: true };
-    this.replica.calls.runLocal(call, () => {
-      // A row that cannot migrate fails again when it is read, which reports it.
-      for (const name of machine.tables) rewriteRows(new TableRows(draft, name), Infinity, () => undefined);
-    });
-    draft.save();
+    // A row that cannot migrate fails again when it is read, which reports it.
+    this.replica.calls.runLocal(call, () => tables.rewrite(Infinity, { onFailure: () => undefined }));
   }
 }
 

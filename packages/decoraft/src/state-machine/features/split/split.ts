@@ -163,8 +163,8 @@ export class Splitter {
       // A restore from a backup ends all sessions, but keeps the queues.
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
         if (!sessions.get(session)) subscriptions.remove(id, session);
-      for (const store of this.#replica.entities.stores.values()) store.beginMigration();
-      if (item.sweptFor !== this.hashClasses()) this.tables.beginSweep();
+      const hasRows = item.sweptFor !== this.hashClasses();
+      for (const id of this.#replica.entities.stores.keys()) this.#replica.sweeps.maybeBegin(id, { hasRows });
     }
     return undefined;
   }

@@ -1,7 +1,7 @@
 import { bytesToKey, keyToBytes, type RowChange, type RowKey, type RowRange } from '../../../base/index.js';
 import { hasSlot, type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
-import { readEntityKey, readOwner, toSlotRows } from '../../store/directory.js';
-import type { TableStore } from '../../store/machine-store.js';
+import { readEntityKey, readOwner, toSlotRows } from '../../store/keys.js';
+import type { MachineStore } from '../../store/machine-store.js';
 import type { CopyItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import { type Copy, parseChange } from './split-state.js';
@@ -96,12 +96,7 @@ export class TableMover {
 
   /** Whether some rows may still need a migration or new index entries. */
   get isSweeping(): boolean {
-    return this.#listStores().some(({ summary }) => summary.sweepFrom !== undefined);
-  }
-
-  /** Continues the migrations and indexes that the parent has not finished. */
-  beginSweep(): void {
-    for (const store of this.#listStores()) store.beginSweep();
+    return this.#listStores().some(({ id }) => this.#replica.sweeps.hasRows(id));
   }
 
   /** Deletes some rows of the slots from `slot` on. Returns whether rows may be left. */
@@ -129,7 +124,7 @@ export class TableMover {
   }
 
   /** Only some replicas may have a machine that is not activated. */
-  #listStores(): readonly TableStore[] {
+  #listStores(): readonly MachineStore[] {
     const { entities, machines, tables } = this.#replica;
     return [...entities.stores.keys()]
       .filter((id) => machines.activations.of(id))

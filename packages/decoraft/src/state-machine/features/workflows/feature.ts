@@ -185,8 +185,8 @@ export class Workflows implements Feature {
 
   /** Returns a page of one of the indexes of `Workflow`. After a split, the page only has the runs of this group. */
   readPage<Index extends RunIndex>(machine: MachineId, index: Index, range: IndexRange): RunPage<Index> {
-    const ownPart = this.#getIndexes(machine).open(index, index).readPages(range);
-    const page: IndexPage<{ key: unknown }> = mergePages(ownPart, range, (value) =>
+    const ownPart = this.#getIndexes(machine).open(index, index).readPage(range);
+    const page: IndexPage<{ key: unknown }> = mergePages([ownPart], range, (value) =>
       this.#core.codec.decode(value),
     );
     return page as RunPage<Index>;

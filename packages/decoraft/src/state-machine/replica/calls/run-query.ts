@@ -188,7 +188,7 @@ export class QueryRunner {
       );
     }
     const index = own.open(name, where);
-    return () => index.readPages(range)[0]!;
+    return () => index.readPage(range);
   }
 
   #runMeasured(query: Query): Uint8Array {

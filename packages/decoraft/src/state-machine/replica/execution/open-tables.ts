@@ -8,21 +8,12 @@ export interface Writer {
   demand(check: () => void): void;
 }
 
-/** The rows that a command has written so far, in all its instances. */
-export interface WriteTotals {
-  rowCount: number;
-  rowBytes: number;
-}
-
 export interface TableOpener {
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine, writer?: Writer, totals?: WriteTotals): OpenTables | undefined;
+  open(machine: RegisteredMachine): OpenTables | undefined;
 }
 
-/**
- * The tables of one instance during one call. No other call sees their changes before {@link commit}, so a command
- * that fails needs no rollback of its rows.
- */
+/** The tables of one instance during one call. Their changes are a part of its `RowChanges`. */
 export interface OpenTables {
   /** The size of all rows of the instance, as quotas count it. Includes the changes. */
   readonly bytes: number;
@@ -37,6 +28,4 @@ export interface OpenTables {
   get(name: string): AnyTable & { readonly bytes: number };
   /** Like {@link get}, for the value of a field. @param instance The machine, or a copy of it. */
   find(instance: object, field: object): AnyTable | undefined;
-  /** Stores the changes. */
-  commit(): void;
 }

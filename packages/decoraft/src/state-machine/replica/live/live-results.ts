@@ -265,8 +265,9 @@ export class LiveResults {
         return found;
       },
       replace: (key, before, after) => {
-        rows.replace(key, before, after);
+        const hash = rows.replace(key, before, after);
         this.find(machine)?.invalidateRow(key);
+        return hash;
       },
     };
   }

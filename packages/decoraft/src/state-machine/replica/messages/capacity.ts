@@ -223,15 +223,14 @@ export interface Resources extends ReplicaContext {
   readonly indexes: { readonly isBuilding: boolean };
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
-  readonly tables: {
-    readonly isSweeping: boolean;
+  readonly sweeps: {
+    hasRows(): boolean;
     isRewriting(machine: MachineId, key: string | undefined): boolean;
   };
   readonly timers: Timers;
 }
 
-const isBuildingIndexes = ({ indexes, tables }: Resources): boolean =>
-  indexes.isBuilding || tables.isSweeping;
+const isBuildingIndexes = ({ indexes, sweeps }: Resources): boolean => indexes.isBuilding || sweeps.hasRows();
 
 /** Returns what a letter waits for after a transient error. The error itself does not tell. */
 export function findTransientNeed(
@@ -239,7 +238,7 @@ export function findTransientNeed(
   { key, machine }: Message,
   dependsOnOthers: boolean,
 ): Need {
-  if (core.tables.isRewriting(machine, key)) return { kind: 'index' };
+  if (core.sweeps.isRewriting(machine, key)) return { kind: 'index' };
   return { kind: dependsOnOthers && isBuildingIndexes(core) ? 'all-indexes' : 'release' };
 }
 
@@ -270,7 +269,7 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
     case 'full-limit':
       return need.dueMs <= core.time;
     case 'index':
-      return !core.tables.isRewriting(machine, key);
+      return !core.sweeps.isRewriting(machine, key);
     case 'all-indexes':
       return !isBuildingIndexes(core);
     case 'release':

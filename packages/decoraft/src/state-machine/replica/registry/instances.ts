@@ -72,6 +72,4 @@ export interface Instances {
   beforeSwitch(isOtherClass: boolean): void;
   /** Removes up to `limit` instances of earlier classes from the heap, and returns their number. */
   evictReplaced?(limit: number): number;
-  /** Called when the group has activated other code. @param before See `hashBehaviour`. */
-  behaviourChanged?(before: number): void;
 }

@@ -21,7 +21,6 @@ import {
   readContractHash,
 } from '../../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../../api/machine.js';
-import { UniqueViolation } from '../../fields/index-keys.js';
 import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
@@ -291,7 +290,7 @@ function callMethod(self: StateMachine, name: string, args: readonly unknown[], 
     const method = Reflect.get(self, name) as Method;
     return runUserCode(() => method.apply(self, args as unknown[]));
   } catch (thrown) {
-    if (thrown === ABORTED || thrown instanceof UniqueViolation) throw thrown;
+    if (thrown === ABORTED) throw thrown;
     restoreNames(thrown);
     throw toRejection(thrown, where);
   }

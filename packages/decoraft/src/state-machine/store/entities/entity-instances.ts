@@ -53,6 +53,5 @@ export function createEntityInstances(
     restored: () => store.restored(),
     beforeSwitch: () => store.noteSwitch(),
     evictReplaced: (limit) => store.evictReplaced(limit),
-    behaviourChanged: (before) => store.beginMigration(before),
   };
 }

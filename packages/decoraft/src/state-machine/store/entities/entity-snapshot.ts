@@ -6,32 +6,18 @@ import { decodeStored } from '../../fields/machine-state.js';
 
 const FORMAT = 3;
 
-/** The progress of migrating all entities to the active version and indexes. */
-export interface Migration {
-  /** Identifies both. A release that keeps them does not restart the sweep. */
-  readonly goal: string;
-  /** Whether entities that could not wake wait for another try. */
-  readonly isRetry: boolean;
-  /** The last key that was migrated; empty at the start. */
-  readonly after: string;
-  /** The log time of the next step. */
-  readonly dueMs: number;
-}
-
 export interface EntitiesHead {
   /** The number of entities by the version of their records. */
   readonly counts: ReadonlyMap<number, number>;
   readonly timerCount: number;
   /** The `storedBytes` of all users together. */
   readonly userBytes: number;
-  readonly migration: Migration | undefined;
 }
 
 export const NO_ENTITIES: EntitiesHead = {
   counts: new Map(),
   timerCount: 0,
   userBytes: 0,
-  migration: undefined,
 };
 
 export function encodeEntitiesHead(head: EntitiesHead, name: string): StateSource {

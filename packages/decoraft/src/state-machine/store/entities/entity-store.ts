@@ -35,10 +35,11 @@ import type { StateSource } from '../../fields/state-source.js';
 import { digestFields } from '../../fields/value-digest.js';
 import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
-import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
+import { decodeEntitiesHead, encodeEntitiesHead, NO_ENTITIES } from './entity-snapshot.js';
 import type { MachineIndexes } from '../indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
+import { NO_ENTRIES } from '../../replica/common/stored-entries.js';
 import type { Usage } from '../../replica/common/shortage.js';
 import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
 
@@ -84,13 +85,12 @@ export class EntityStore {
   readonly #cache: EntityCache;
   /** The number of entities by the version of their records. */
   #counts = new Map<number, number>();
-  #migration: Migration | undefined;
   #largeBytes = LARGE_BYTES;
   #switchCount = 0;
 
   constructor(options: EntityStoreOptions) {
     this.#options = options;
-    this.#rows = new EntityRows(options.rows, options.indexer);
+    this.#rows = new EntityRows(options.rows);
     this.#cache = new EntityCache(options.budget, options.cacheBytes);
   }
 
@@ -118,13 +118,9 @@ export class EntityStore {
     return { count, awake: this.#cache.size, outdated };
   }
 
-  /** No timer and no step of a migration is due before this log time. */
+  /** No timer is due before this log time. */
   get nextDueMs(): number {
-    return Math.min(this.#rows.nextDueMs, this.migrationDueMs);
-  }
-
-  get migrationDueMs(): number {
-    return this.#migration?.dueMs ?? Infinity;
+    return this.#rows.nextDueMs;
   }
 
   /**
@@ -251,8 +247,10 @@ export class EntityStore {
   /** Makes the fields that a command has left part of the record. */
   commit(entity: Entity): void {
     const { header } = entity;
-    this.#digest(entity);
     const version = this.#options.getVersion();
+    // No undo log has seen the results of a constructor or a migration.
+    if (!entity.exists || header.version !== version)
+      digestFields(this.#options.calls.digest.running, entity.machine!);
     if (header.version !== version) {
       if (entity.exists) this.#count(header.version, -1);
       this.#count((header.version = version), 1);
@@ -264,13 +262,6 @@ export class EntityStore {
     header.changedAt = this.#options.getIndex();
     this.#cache.recount(entity);
     this.#markChanged(entity);
-  }
-
-  /** Adds what no undo log has seen: the results of a constructor, a migration and the indexes. */
-  #digest({ exists, header, machine }: Entity): void {
-    const digest = this.#options.calls.digest.running;
-    if (!exists || header.version !== this.version) digestFields(digest, machine!);
-    for (const { key, value } of header.entries) digest.addText(key).addBytes(value);
   }
 
   /** Includes the entities that have moved, until they are purged. */
@@ -323,9 +314,11 @@ export class EntityStore {
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
-    this.destroy(this.#cache.get(key) ?? new Entity(this, key, this.#rows.get(key)));
-    if (!record) return;
-    const { header } = decodeRecord(record);
+    const entity = this.#cache.get(key) ?? new Entity(this, key, this.#rows.get(key));
+    const header = record && decodeRecord(record).header;
+    this.indexer.store(key, entity.header.entries, header?.entries ?? NO_ENTRIES);
+    this.destroy(entity);
+    if (!header) return;
     this.#rows.set(key, record);
     this.#rows.updateIndexes(key, NOT_INDEXED, header);
     this.#count(header.version, 1);
@@ -463,64 +456,31 @@ export class EntityStore {
     return count;
   }
 
-  /**
-   * Migrates outdated entities at later entries, so that their release can be pruned one day, and builds indexes.
-   *
-   * @param replaced `hashBehaviour` of the code that was active until now. The entities that it has failed to wake get another try.
-   */
-  beginMigration(replaced = 0): void {
-    const goal = `${this.version}/${this.indexer.id}`;
-    const hasFailed = this.#rows.listFailed(replaced, 1).length > 0;
-    if (goal === this.#migration?.goal && !hasFailed) return;
-    const isRetry = hasFailed || this.#migration?.isRetry === true;
-    if (isRetry || this.status.outdated > 0 || this.indexer.needsSweep)
-      this.#migration = { goal, isRetry, after: '', dueMs: 0 };
-    else this.#migration = undefined;
+  /** Whether any entity has an older version, or other indexes than the active code. */
+  get needsSweep(): boolean {
+    return this.status.outdated > 0 || this.indexer.needsSweep;
   }
 
-  /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
-  *migrateSome(timeMs: number): PausableWork {
-    if (!this.#migration || this.#migration.dueMs > timeMs) return;
-    const { after, isRetry } = this.#migration;
-    const { fastSweep, slowSweep } = this.#options.core.semantics.releases;
-    const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? fastSweep : slowSweep;
-    const keys = this.#rows.listKeys(after, keysPerStep);
-    let last = after;
-    const { calls } = this.#options;
-    const { verdictCount } = calls;
-    for (const key of keys) {
-      if (calls.verdictCount > verdictCount) break;
-      if (!this.discardIfMoved(key) && !(yield* this.#migrate(key))) break;
-      last = key;
-      yield;
-    }
-    const hasMore = keys.length === keysPerStep || last !== (keys.at(-1) ?? after);
-    this.#migration = hasMore ? { ...this.#migration, after: last, dueMs: timeMs + intervalMs } : undefined;
+  /** Whether the code with this `hashBehaviour` has failed to wake any entity. */
+  hasFailures(behaviour: number): boolean {
+    return this.#rows.listFailed(behaviour, 1).length > 0;
   }
 
   /** Returns the state in addition to the rows, for a snapshot. */
   openView(): StateSource {
-    const head = {
-      counts: this.#counts,
-      timerCount: this.timerCount,
-      userBytes: this.userBytes,
-      migration: this.#migration,
-    };
+    const head = { counts: this.#counts, timerCount: this.timerCount, userBytes: this.userBytes };
     return encodeEntitiesHead(head, this.machine.name);
   }
 
   /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
   decode(stored: StateDecoder | undefined, active: RegisteredMachine): () => void {
-    const { counts, migration, timerCount, userBytes } = stored
-      ? decodeEntitiesHead(stored, active.name)
-      : NO_ENTITIES;
+    const { counts, timerCount, userBytes } = stored ? decodeEntitiesHead(stored, active.name) : NO_ENTITIES;
     this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
     return () => {
       this.#cache.clear();
       this.#rows.timerCount = timerCount;
       this.#rows.userBytes = userBytes;
       this.#counts = new Map(counts);
-      this.#migration = migration;
     };
   }
 
@@ -546,8 +506,8 @@ export class EntityStore {
     if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
   }
 
-  /** Returns false if the entity needs another visit. */
-  *#migrate(key: string): PausableWork<boolean> {
+  /** Serves the sweep. If the migration throws, the entity keeps its fields. Returns false if it needs another visit. */
+  *migrate(key: string): PausableWork<boolean> {
     const { calls } = this.#options;
     const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
@@ -577,10 +537,9 @@ export class EntityStore {
       this.#options.calls.runLogged(
         { machine, method: `an index of ${machine.name}`, key: entity.key },
         () => {
-          const tables = this.#options.tables.open(this.wake(entity));
-          const entries = this.indexer.rebuild(entity.header.entries, entity.machine);
-          this.#setEntries(entity, entries);
-          tables?.commit();
+          const awake = this.wake(entity);
+          this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, awake));
+          this.#options.tables.storeInitialRows(awake);
         },
       );
     } catch (thrown) {
@@ -609,7 +568,8 @@ export class EntityStore {
     return false;
   }
 
-  #setEntries({ header }: Entity, entries: EntityHeader['entries']): void {
+  #setEntries({ header, key }: Entity, entries: EntityHeader['entries']): void {
+    this.indexer.store(key, header.entries, entries);
     header.entries = entries;
     // As after a migration, the next writer does not pay for the growth.
     header.meter &&= { ...header.meter, version: 0 };
@@ -620,6 +580,7 @@ export class EntityStore {
     this.#cache.add(entity);
   }
 
+  /** The caller removes its index entries. */
   destroy(entity: Entity): void {
     if (!entity.exists) return;
     this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);

@@ -34,7 +34,7 @@ interface Core extends StoringGroup {
   };
 }
 
-/** The entities of all machines, with their timers and migrations. */
+/** The entities of all machines, with their timers. */
 export class EntityStores {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
@@ -56,7 +56,7 @@ export class EntityStores {
       budget: rows.cache,
       ownership: features.ownership,
       rows: rows.forMachine(machine.id),
-      indexer: indexes.add(machine.id),
+      indexer: indexes.add(tables.getStore(machine.id)),
       tables,
       calls,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
@@ -78,14 +78,12 @@ export class EntityStores {
 
   get nextDueMs(): number {
     let dueMs = Infinity;
-    for (const [machine, store] of this.stores) {
-      const takesTimers = this.#core.messages.takesTimers(machine);
-      dueMs = Math.min(dueMs, takesTimers ? store.nextDueMs : store.migrationDueMs);
-    }
+    for (const [machine, store] of this.stores)
+      if (this.#core.messages.takesTimers(machine)) dueMs = Math.min(dueMs, store.nextDueMs);
     return dueMs;
   }
 
-  *runDue(limit: number, isIdle: boolean): PausableWork {
+  *fireTimers(limit: number): PausableWork {
     const { calls, messages, quotas, time } = this.#core;
     for (const [machine, store] of this.stores) {
       if (!messages.takesTimers(machine)) continue;
@@ -94,7 +92,6 @@ export class EntityStores {
         yield;
       }
     }
-    for (const store of isIdle ? this.stores.values() : []) yield* store.migrateSome(time);
   }
 
   /** Returns a line for operators about each machine with failed entities. */

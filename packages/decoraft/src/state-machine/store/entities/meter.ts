@@ -203,13 +203,16 @@ export class MeteredCommand {
     if (this.isExact) entity.keepState();
     // The writer pays neither for earlier commands nor for a migration.
     if (meter?.version !== version || (this.isExact && meter.writes.length > 0))
-      this.#measure(NO_USER, weighEntries(entity.key, entity.header.entries) + (options.tables?.bytes ?? 0));
+      this.#measure(
+        NO_USER,
+        weighEntries(entity.key.length, entity.header.entries) + (options.tables?.bytes ?? 0),
+      );
   }
 
   /** Updates {@link meter} after the command. @throws ShortageError Only if it {@link isExact}. */
   verify(entries: Entries, totals: Pick<Usage, 'entities' | 'storedBytes'>): void {
     const { argumentBytes, entity, obstacles, position, quotas, tables } = this.#options;
-    const rowBytes = weighEntries(entity.key, entries) + (tables?.bytes ?? 0);
+    const rowBytes = weighEntries(entity.key.length, entries) + (tables?.bytes ?? 0);
     const { shares } = this.meter;
     const rules = position.semantics.entityMeters;
     this.meter = addWrite(this.meter, this.#user, argumentBytes, rules);

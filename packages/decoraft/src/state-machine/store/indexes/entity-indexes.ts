@@ -1,20 +1,19 @@
 /**
  * # Indexes over entities
  *
- * The record of an entity contains its entries for each index, under an ID that changes with the code of the index.
- * The rows of an index only mirror those entries. An index is ready when as many records have an entry for it as
- * there are entities. So a build has no state of its own, and a split, a restore or another release in its midst
- * needs no special case. The sweep that migrates entities also adds and removes their entries.
+ * The record of an entity has at least one entry for each index that has reached it. An index is ready when it covers
+ * as many records as there are entities. So a build has no state of its own, and a split, a restore or another release
+ * in its midst needs no special case. The sweep that migrates entities also adds and removes their entries.
  *
- * - `read-entry.ts` runs an index method. `index-rows.ts` sorts the entries, and reads pages.
- * - `index-id.ts` names an index. `fields/index-keys.ts` has the rules that the indexes of tables share.
- * - `machine-indexes.ts` connects them to the entities, and checks unique keys.
+ * - `index-rows.ts` is the engine, which the indexes of tables share.
+ * - `read-entry.ts` runs the index methods. `machine-indexes.ts` passes their entries to the engine, and reads pages.
  * - `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
  */
 import { DecoraftError } from '../../../base/index.js';
 import { hasPartitions, isIndex, type MachineId } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { MachineStore } from '../machine-store.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
 
 const MAX_NAMED_KEYS = 20;
@@ -43,10 +42,10 @@ export class EntityIndexes {
     return [...this.machines.values()].some(({ isBuilding }) => isBuilding);
   }
 
-  /** Creates the indexes of a class of entities. Its store must report each change of an entity to them. */
-  add(machine: MachineId): MachineIndexes {
-    const indexes = new MachineIndexes(this.#core, machine);
-    this.machines.set(machine, indexes);
+  /** Creates the indexes of a class of entities. Its `EntityStore` must report each change of an entity to them. */
+  add(store: MachineStore): MachineIndexes {
+    const indexes = new MachineIndexes(store);
+    this.machines.set(store.id, indexes);
     return indexes;
   }
 

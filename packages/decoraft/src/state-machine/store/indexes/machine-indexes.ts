@@ -1,11 +1,11 @@
 import {
-  type DecoraftError,
+  DecoraftError,
   getErrorMessageWithoutCode,
-  NO_BYTES,
-  rethrowFault,
   type RowKey,
+  type RowRange,
 } from '../../../base/index.js';
 import {
+  checkIndexRange,
   COUNT_PART,
   createBuildingError,
   findIndexPartition,
@@ -14,27 +14,44 @@ import {
   INDEX_PART,
   type IndexRange,
   isLocalIndex,
-  type MachineId,
+  MAX_PAGE_BYTES,
   type OperationTable,
+  parseCursors,
+  type PartItem,
   type PartPage,
   UNIQUE_PART,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import type { Obstacles } from '../../replica/execution/obstacles.js';
-import { UniqueViolation } from '../../fields/index-keys.js';
-import { createIndexId, readTraits } from './index-id.js';
-import type { Entries, PendingEntries } from '../../replica/common/stored-entries.js';
-import { FAILED, findEntry, IndexRows, isListed, listIds } from './index-rows.js';
-import { runIndexMethod } from './read-entry.js';
+import { decodeKey, decodeText, encodeText, type RowDecoder, toRowRange } from '../../../rows/index.js';
+import type { Entries } from '../../replica/common/stored-entries.js';
+import { COVERAGE, ENTRY } from '../keys.js';
+import type { MachineStore } from '../machine-store.js';
+import { Draft, RowChanges } from '../row-changes.js';
+import {
+  createIndexId,
+  decodeCount,
+  FAILED,
+  ID_LENGTH,
+  type Index,
+  IndexRows,
+  type IndexSet,
+  toIndexSet,
+} from './index-rows.js';
+import { type EntityIndex, runIndexMethods } from './read-entry.js';
 
-interface Index {
-  readonly name: string;
-  /** See `index-id.ts`. */
-  readonly id: string;
-  /** See `isLocalIndex`. */
-  readonly isLocal: boolean;
-}
+/** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
+const MAX_SKIPPED = 4_000;
+
+/** The memory of a decoded item, without its texts and bytes. */
+const ITEM_BYTES = 480;
+
+/** All pages share an item. The user's code only receives the copy that `mergePages` makes. */
+const ITEMS: RowDecoder<PartItem> = {
+  decode: ({ key, value }) => toItem(key, value.slice()),
+  weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
+};
 
 export interface IndexStatus {
   readonly machine: string;
@@ -49,36 +66,23 @@ export interface IndexStatus {
 
 /** An index that is built. Both methods throw `InvalidArgument` for an invalid range. */
 export interface OpenIndex {
-  /** Returns the input of `mergePages`: one page, unless a transaction has pending entries. */
-  readPages(range: IndexRange): readonly PartPage[];
+  readPage(range: IndexRange): PartPage;
   count(range: IndexRange): number;
-}
-
-export interface UniqueChange extends PendingEntries {
-  /** The result of {@link MachineIndexes.complete}. */
-  readonly before: Entries;
-}
-
-interface ActiveIndexes {
-  readonly id: string;
-  readonly indexes: readonly Index[];
-  readonly unique: readonly Index[];
 }
 
 /** The indexes of one class of entities. */
 export class MachineIndexes {
   readonly #core: ReplicaContext;
-  readonly #machine: MachineId;
+  readonly #store: MachineStore;
+  /** Reads the stored rows. Never writes. */
   readonly #rows: IndexRows;
   /** Valid for one revision of the activations. */
-  #cached: ActiveIndexes & { readonly revision: number } = { revision: -1, id: '', indexes: [], unique: [] };
+  #cached = { revision: -1, indexes: toIndexSet<EntityIndex>([]) };
 
-  constructor(core: ReplicaContext, machine: MachineId) {
-    const { features, live, rows } = core;
-    this.#core = core;
-    this.#machine = machine;
-    const own = rows.forMachine(machine);
-    this.#rows = new IndexRows(machine, live.watchRows(machine, own), own, features.ownership);
+  constructor(store: MachineStore) {
+    this.#core = store.core;
+    this.#store = store;
+    this.#rows = new IndexRows(new Draft(store));
   }
 
   /** Equal for equal sets of indexes; empty without any. */
@@ -86,36 +90,31 @@ export class MachineIndexes {
     return this.#active.id;
   }
 
-  get hasUniqueIndexes(): boolean {
-    return this.#active.unique.length > 0;
-  }
-
   /** Whether an index cannot respond before a sweep has visited further entities. */
   get isBuilding(): boolean {
-    return this.#active.indexes.some(({ id }) => this.#countPending(id) > 0);
+    return this.#active.all.some(({ id }) => this.#countPending(id) > 0);
   }
 
   /** Whether any entity has entries that are not {@link isCurrent}. */
   get needsSweep(): boolean {
     const isSound = (stored: string): boolean =>
-      this.#active.indexes.some(({ id }) => id === stored) && this.#rows.listFailed(stored, 1).length === 0;
-    return this.isBuilding || !this.#rows.listIds().every(isSound);
+      this.#active.all.some(({ id }) => id === stored) && this.#rows.listFailed(stored, 1).length === 0;
+    return this.isBuilding || !this.#rows.listSuffixes(COVERAGE, Infinity).every(isSound);
   }
 
   get #table(): Pick<OperationTable, 'code'> {
-    const { machines } = this.#core;
-    return machines.activations.of(this.#machine) ?? machines.find(this.#machine)!.active.table;
+    return this.#core.machines.activations.of(this.#store.id) ?? this.#store.machine.active.table;
   }
 
   /** The class may have more: only those that the group has activated may run. */
-  get #active(): ActiveIndexes {
-    const { machines } = this.#core;
-    const { revision } = machines.activations;
-    if (revision === this.#cached.revision) return this.#cached;
-    const indexes = listIndexes(this.#table);
-    const unique = indexes.filter(({ id }) => readTraits(id).isUnique);
-    this.#cached = { revision, id: indexes.map(({ id }) => id).join(''), indexes, unique };
-    return this.#cached;
+  get #active(): IndexSet<EntityIndex> {
+    const { revision } = this.#core.machines.activations;
+    if (revision !== this.#cached.revision)
+      this.#cached = {
+        revision,
+        indexes: toIndexSet(listIndexes(this.#table, this.#store.machine.active.name)),
+      };
+    return this.#cached.indexes;
   }
 
   isCurrent(entries: Entries): boolean {
@@ -126,9 +125,9 @@ export class MachineIndexes {
    * Returns the entries of an entity before a command. If the build of a new index has not reached the entity yet,
    * this computes them, so that {@link read} can tell whether the old state or the command is to blame for an error.
    */
-  complete(stored: Entries, getEntity: () => RegisteredMachine): Entries {
-    const isComplete = this.#active.indexes.every(({ id }) => findEntry(stored, id));
-    return isComplete ? stored : this.rebuild(stored, getEntity());
+  complete(stored: Entries, entity: RegisteredMachine): Entries {
+    const isComplete = this.#active.all.every(({ id }) => covers(stored, id));
+    return isComplete ? stored : this.rebuild(stored, entity);
   }
 
   /**
@@ -138,104 +137,116 @@ export class MachineIndexes {
    * @throws DecoraftError `CommandRejected` if a method fails for a new entity, or for one that its index covers.
    */
   read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
-    return this.#active.indexes.flatMap((active) => {
-      const { id } = active;
-      try {
-        return this.#run(entity, active);
-      } catch (thrown) {
-        rethrowFault();
-        // The state of an existing entity may be older than the index, and never have had a valid entry. The
-        // command is not to blame then, and refusing it would refuse all commands of that entity.
-        const hadValidEntry = stored?.some((entry) => entry.index === id && entry.key !== FAILED);
-        if (stored === undefined || hadValidEntry) throw thrown;
-        return { index: id, key: FAILED, value: NO_BYTES };
-      }
+    return runIndexMethods(entity, this.#active.all, this.#core, ({ id }, error) => {
+      // The state of an existing entity may be older than the index, and never have had a valid entry. The
+      // command is not to blame then, and refusing it would refuse all commands of that entity.
+      const hadValidEntry = stored?.some((entry) => entry.index === id && entry.key !== FAILED);
+      if (stored === undefined || hadValidEntry) throw error;
     });
   }
 
   /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */
   rebuild(before: Entries, entity: RegisteredMachine | undefined): Entries {
     const { effects, visibleIndex: index } = this.#core;
-    return this.#active.indexes.flatMap((active) => {
-      const { id } = active;
-      const failed = { index: id, key: FAILED, value: NO_BYTES };
-      if (!entity) return findEntry(before, id) ? before.filter((entry) => entry.index === id) : failed;
-      try {
-        return this.#run(entity, active);
-      } catch (thrown) {
-        rethrowFault();
-        const { code } = thrown as DecoraftError;
-        const message = `${getErrorMessageWithoutCode(thrown)}, so it lacks the entity ${JSON.stringify(entity.key)}`;
-        effects.addEffects([
-          { kind: 'entity-failed', index, machine: entity.name, key: entity.key!, code, message },
-        ]);
-        return failed;
-      }
+    const { all } = this.#active;
+    if (!entity)
+      return all.flatMap(({ id }) =>
+        covers(before, id)
+          ? before.filter((entry) => entry.index === id)
+          : { index: id, key: FAILED, value: '' },
+      );
+    const { key = '', name: machine } = entity;
+    return runIndexMethods(entity, all, this.#core, (_failed, error) => {
+      const message = `${getErrorMessageWithoutCode(error)}, so it lacks the entity ${JSON.stringify(key)}`;
+      effects.addEffects([{ kind: 'entity-failed', index, machine, key, code: error.code, message }]);
     });
   }
 
-  #run(entity: RegisteredMachine, index: Index): Entries {
-    return runIndexMethod(entity, index, this.#core).map(({ key, value }) => ({
-      index: index.id,
-      key,
-      value,
-    }));
-  }
-
   /**
-   * Checks the keys that a transaction adds to unique indexes. An entity may keep a duplicate from before the index.
+   * Adds new entries of an entity to a transaction.
    *
-   * @param changes All entities of this class that the transaction changes.
-   * @throws DecoraftError `AlreadyExists`; `Unavailable` until the build has reached all entities.
+   * @param claimant Set if a command has caused them, so that their unique keys must be free.
+   * @throws DecoraftError `Unavailable` for a new key in a unique index whose build has not reached all entities.
    */
-  assertUnique(
-    changes: readonly UniqueChange[],
-    obstacles: Pick<Obstacles, 'demand' | 'dependsOnOthers'>,
+  update(
+    changes: RowChanges,
+    key: string,
+    before: Entries,
+    after: Entries,
+    claimant?: Pick<Obstacles, 'demand' | 'dependsOnOthers'>,
   ): void {
-    const { name: machine } = this.#core.machines.find(this.#machine)!.active;
-    const changed = new Set(changes.map(({ entity }) => entity));
-    for (const { id, name } of this.#active.unique) {
-      const where = `${machine}.${name}`;
-      const { added, kept } = sortKeys(changes, id);
-      if (added.length === 0) continue;
-      obstacles.dependsOnOthers = true;
-      obstacles.demand(() => this.#assertBuilt(id, where));
-      const taken = new Set(kept);
-      for (const key of added) {
-        const holders = this.#rows.listHolders({ index: id, key }, changed.size + 1);
-        if (taken.has(key) || holders.some((holder) => !changed.has(holder)))
-          throw new UniqueViolation(where, name);
-        taken.add(key);
-      }
+    if (before === after || before.length + after.length === 0) return;
+    const draft = changes.getDraft(this.#store);
+    const rows = new IndexRows(draft);
+    const claimCount = draft.claims.length;
+    for (const id of listIds(before)) if (!covers(after, id)) rows.addCount(COVERAGE + id, -1);
+    for (const id of listIds(after)) if (!covers(before, id)) rows.addCount(COVERAGE + id, 1);
+    rows.update(encodeText(key), before, after, claimant && this.#active.unique);
+    for (const { index } of draft.claims.slice(claimCount)) {
+      claimant!.dependsOnOthers = true;
+      claimant!.demand(() => this.#assertBuilt(index));
     }
   }
 
-  /** Must be called when the entries in a record change. */
-  update(key: string, before: Entries, after: Entries): void {
-    this.#rows.update(key, before, after);
+  /** Like {@link update}, outside of a transaction. */
+  store(key: string, before: Entries, after: Entries): void {
+    const changes = new RowChanges();
+    this.update(changes, key, before, after);
+    changes.commit();
   }
 
   /**
-   * @param pending The changes of a running transaction that the results must include.
+   * @param changes The changes of a running transaction, which the results must include.
    * @throws DecoraftError `Unavailable` until the index is built.
    */
-  open(name: string, where: string, pending: readonly PendingEntries[] = []): OpenIndex {
-    const id = this.#active.indexes.find((each) => each.name === name)?.id;
-    if (!id)
+  open(name: string, where: string, changes = new RowChanges()): OpenIndex {
+    const index = this.#active.all.find((each) => each.name === name);
+    if (!index)
       throw createBuildingError(`the index ${where} is built when the group has upgraded to its release`);
-    this.#assertBuilt(id, where);
+    this.#assertBuilt(index);
+    const draft = changes.getDraft(this.#store);
     return {
-      readPages: (range) => {
-        const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
-        if (range.count && !isOfOnePartition && this.#core.features.ownership.isPurging)
-          throw createBuildingError(
-            `the counts of ${where} still include the entities that a split has moved`,
-          );
-        const pages = this.#rows.readPages(id, range, where, pending);
-        return isOfOnePartition ? pages.map((page) => ({ ...page, children: [] })) : pages;
-      },
-      count: (range) => this.#rows.count(id, range, where, pending),
+      readPage: (range) => this.#readPage(draft, index, range),
+      count: (range) => countRange(draft, index, range),
     };
+  }
+
+  #readPage(draft: Draft, index: Index, range: IndexRange): PartPage {
+    const { ownership } = this.#core.features;
+    const { id, name, place } = index;
+    const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
+    if (range.count && !isOfOnePartition && ownership.isPurging)
+      throw createBuildingError(`the counts of ${place} still include the entities that a split has moved`);
+    checkIndexRange(range, place);
+    const selected = toRowRange(
+      { base: ENTRY + id, kind: 'index', place },
+      range,
+      parseCursors(id, range, place),
+    );
+    return {
+      id,
+      ...this.#readItems(draft, selected, range.limit),
+      isIncomplete: new IndexRows(draft).listFailed(id, 1).length > 0,
+      children: isOfOnePartition ? [] : ownership.children,
+      ...(range.count && { count: countRange(draft, index, range) }),
+    };
+  }
+
+  #readItems(draft: Draft, selected: RowRange, limit: number): Pick<PartPage, 'end' | 'items'> {
+    const { ownership } = this.#core.features;
+    const items: PartItem[] = [];
+    let skipped = 0;
+    let bytes = 0;
+    for (const row of ownership.holdsAnyKey ? draft.scan(selected, limit + 1) : []) {
+      const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
+      const [position, entity, , value] = item;
+      if (ownership.holds(this.#store.id, entity)) items.push(item);
+      else skipped += 1;
+      bytes += position.length + value.length;
+      if (items.length > limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
+        return { items, end: position };
+    }
+    return { items, end: null };
   }
 
   /** If a range lies in a partition that has moved, returns an empty page that leads to the child with that partition. */
@@ -243,52 +254,59 @@ export class MachineIndexes {
     const { ownership } = this.#core.features;
     const partition = findIndexPartition(this.#table, name, range.prefix);
     if (partition === undefined || ownership.holdsPartition(partition)) return undefined;
-    const { id = '' } = this.#active.indexes.find((each) => each.name === name) ?? {};
+    const { id = '' } = this.#active.all.find((each) => each.name === name) ?? {};
     const children = ownership.children.filter((child) => hasSlot(child, getSlot(partition)));
     return { id, items: [], end: null, isIncomplete: false, children, ...(range.count && { count: 0 }) };
   }
 
-  #assertBuilt(id: string, where: string): void {
+  #assertBuilt({ id, place }: Index): void {
     const pending = this.#countPending(id);
     if (pending === 0) return;
     const percent = Math.floor(100 * (1 - pending / this.#entityCount));
-    throw createBuildingError(`the index ${where} is being built (${percent} %)`);
+    throw createBuildingError(`the index ${place} is being built (${percent} %)`);
   }
 
   getStatus(maxFailed: number): readonly IndexStatus[] {
-    const { name: machine } = this.#core.machines.find(this.#machine)!;
-    return this.#active.indexes.map(({ id, name }) => ({
+    const { name: machine } = this.#store.machine;
+    return this.#active.all.map(({ id, name }) => ({
       machine,
       index: name,
       pending: this.#countPending(id),
-      failed: this.#rows.listFailed(id, maxFailed),
-      duplicates: this.#rows.listDuplicates(id, maxFailed),
+      failed: this.#rows.listFailed(id, maxFailed).map(decodeText),
+      duplicates: this.#rows.listDuplicates(id, maxFailed).map((holders) => holders.map(decodeText)),
     }));
   }
 
   get #entityCount(): number {
-    return this.#core.machines.getInstances(this.#machine).keys!.count;
+    return this.#core.machines.getInstances(this.#store.id).keys!.count;
   }
 
+  /** No live query depends on this number, because each new entity changes its row. */
   #countPending(id: string): number {
-    return this.#entityCount - this.#rows.countRecords(id);
+    return this.#entityCount - decodeCount(this.#store.rows.find(COVERAGE + id)?.value);
   }
 }
 
-/** Divides the keys that entities have in one index after their change by whether they had them before. */
-function sortKeys(changes: readonly UniqueChange[], id: string): Record<'added' | 'kept', readonly RowKey[]> {
-  const listKeys = (entries: Entries) =>
-    entries.filter((each) => each.index === id && isListed(each)).map(({ key }) => key);
-  const added: RowKey[] = [];
-  const kept: RowKey[] = [];
-  for (const { after, before } of changes) {
-    const old = new Set(listKeys(before));
-    for (const key of listKeys(after)) (old.has(key) ? kept : added).push(key);
-  }
-  return { added, kept };
+const covers = (entries: Entries, id: string): boolean => entries.some(({ index }) => index === id);
+
+/** Returns the ID of each index once. The entries of one index are adjacent. */
+const listIds = (entries: Entries): readonly string[] =>
+  entries.filter(({ index }, at) => index !== entries[at + 1]?.index).map(({ index }) => index);
+
+function countRange(draft: Draft, index: Index, { max, min, prefix = [], startsWith }: IndexRange): number {
+  if ([max, min, startsWith].every((filter) => filter === undefined))
+    return new IndexRows(draft).count(index, prefix);
+  const message = `${index.place}: only a prefix has a count; omit min, max and startsWith`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
-function listIndexes(table: Pick<OperationTable, 'code'>): readonly Index[] {
+function toItem(row: RowKey, value: Uint8Array): PartItem {
+  const position = row.slice(ENTRY.length + ID_LENGTH);
+  const [key, keyEnd] = decodeKey(position, 0);
+  return [position, decodeText(position.slice(keyEnd)), key, value];
+}
+
+function listIndexes(table: Pick<OperationTable, 'code'>, machine: string): readonly EntityIndex[] {
   const fingerprint = table.code?.fingerprint ?? {};
   return Object.entries(fingerprint)
     .filter(([part]) => part.startsWith(INDEX_PART))
@@ -301,6 +319,7 @@ function listIndexes(table: Pick<OperationTable, 'code'>): readonly Index[] {
       };
       const isLocal = isLocalIndex(table, name);
       // An index that becomes local is built again, which checks its keys.
-      return { name, isLocal, id: createIndexId(`${part} ${hash}${isLocal ? ' local' : ''}`, traits) };
+      const id = createIndexId(`${part} ${hash}${isLocal ? ' local' : ''}`, traits);
+      return { id, name, place: `${machine}.${name}`, isLocal };
     });
 }

@@ -1,54 +1,76 @@
-import { DecoraftError, runUserCode, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
+import {
+  bytesToKey,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  rethrowFault,
+  runUserCode,
+} from '../../../base/index.js';
 import { getPartition } from '../../../protocol/index.js';
-import { encodeKey, encodePrefix } from '../../../rows/index.js';
+import { encodeKey, encodeKeys, encodePrefix } from '../../../rows/index.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import { readInstance } from '../../replica/execution/read-instance.js';
+import { type InstanceReader, readInstance } from '../../replica/execution/read-instance.js';
 import { getMachineMember } from '../../replica/registry/operation.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { encodeKeys } from '../../fields/index-keys.js';
 import { WriteRefused } from '../../fields/read-only/read-only-run.js';
-import type { StoredEntry } from '../../replica/common/stored-entries.js';
+import { type Entries, NO_ENTRIES, type StoredEntry } from '../../replica/common/stored-entries.js';
 import { reportBug } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
 import { createFixedSources } from '../../realm/sources.js';
 import { createFieldsContext } from '../../fields/structured-clone.js';
+import { FAILED, type Index } from './index-rows.js';
 
-type Entry = Omit<StoredEntry, 'index'>;
+export interface EntityIndex extends Index {
+  /** See `isLocalIndex`. */
+  readonly isLocal: boolean;
+}
+
 type IndexMethod = () =>
   | { readonly key?: unknown; readonly keys?: unknown; readonly value: unknown }
   | undefined;
 
-/** Keeps an entity in the count of an index that leaves it out. */
-const LEFT_OUT: readonly Entry[] = [{ key: '', value: NO_BYTES }];
-
-/** Runs an index method, and returns at least one entry. @throws DecoraftError `CommandRejected` */
-export function runIndexMethod(
+/**
+ * Runs index methods in one read-only run, and returns at least one entry for each.
+ *
+ * @param onFailure Receives the error of each index that fails. Unless it throws, that index gets a `FAILED` entry.
+ */
+export function runIndexMethods(
   entity: RegisteredMachine,
-  { isLocal, name }: { readonly isLocal: boolean; readonly name: string },
+  indexes: readonly EntityIndex[],
   core: ReplicaContext,
-): readonly Entry[] {
-  const where = `the index ${entity.name}.${name}`;
-  const method = getMachineMember(entity, name) as IndexMethod;
-  const read = (): readonly Entry[] =>
-    readInstance(entity, where, undefined, (self, run) =>
-      runUserCode(() => encodeEntries(run.unwrapResult(method.call(self)), core)),
-    );
-  try {
-    const entries = runInContext(
-      createFieldsContext(findRealm(entity.instance), createFixedSources(0), where),
-      read,
-    );
-    if (isLocal && entries !== LEFT_OUT) assertInPartition(entries, getPartition(entity.key!, true));
+  onFailure: (index: EntityIndex, error: DecoraftError) => void,
+): Entries {
+  const [first] = indexes;
+  if (!first) return NO_ENTRIES;
+  const where = `the index ${first.place}`;
+  const read: InstanceReader<Entries> = (self, run) => {
+    const entries: StoredEntry[] = [];
+    for (const { id, isLocal, name } of indexes) {
+      const method = getMachineMember(entity, name) as IndexMethod;
+      const own = runUserCode(() => encodeEntries(id, run.unwrapResult(method.call(self)), core));
+      if (isLocal && own.length > 0) assertInPartition(own, getPartition(entity.key!, true));
+      entries.push(...own);
+      // The index must still count an entity that it leaves out.
+      if (own.length === 0) entries.push({ index: id, key: '', value: '' });
+    }
     return entries;
+  };
+  try {
+    const context = createFieldsContext(findRealm(entity.instance), createFixedSources(0), where);
+    return runInContext(context, () => readInstance(entity, where, undefined, read));
   } catch (cause) {
-    reportBug(entity, name, cause);
+    rethrowFault();
+    // Some writes only show at the end of a run. So each index runs again alone, which finds those that fail.
+    if (indexes.length > 1)
+      return indexes.flatMap((index) => runIndexMethods(entity, [index], core, onFailure));
+    reportBug(entity, first.name, cause);
     const problem = getErrorMessageWithoutCode(cause instanceof WriteRefused ? cause.cause : cause);
     const message = `${where} has failed: ${problem}`;
-    throw new DecoraftError('CommandRejected', message, { cause, data: { message } });
+    onFailure(first, new DecoraftError('CommandRejected', message, { cause, data: { message } }));
+    return [{ index: first.id, key: FAILED, value: '' }];
   }
 }
 
-function assertInPartition(entries: readonly Entry[], partition: string): void {
+function assertInPartition(entries: Entries, partition: string): void {
   const { bytes } = encodePrefix(partition, 'its partition is invalid');
   if (entries.every(({ key }) => key.startsWith(bytes))) return;
   throw new RangeError(
@@ -57,11 +79,12 @@ function assertInPartition(entries: readonly Entry[], partition: string): void {
 }
 
 function encodeEntries(
+  index: string,
   entry: ReturnType<IndexMethod>,
   { codec, semantics }: ReplicaContext,
-): readonly Entry[] {
+): Entries {
   const { maxKeys, maxValueBytes } = semantics.indexes;
-  if (entry === undefined) return LEFT_OUT;
+  if (entry === undefined) return NO_ENTRIES;
   const place = 'its key is invalid';
   const hasSeveral = entry.key === undefined && entry.keys !== undefined;
   const keys = hasSeveral ? encodeKeys(entry.keys, place, maxKeys) : [encodeKey(entry.key, place, 'index')];
@@ -70,7 +93,6 @@ function encodeEntries(
     throw new RangeError(
       `its value takes ${encoded.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
     );
-  // A copy, because the codec's buffer is much larger.
-  const value = new Uint8Array(encoded);
-  return keys.length > 0 ? keys.map((key) => ({ key, value })) : LEFT_OUT;
+  const value = bytesToKey(encoded);
+  return keys.map((key) => ({ index, key, value }));
 }

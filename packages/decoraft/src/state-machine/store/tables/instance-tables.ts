@@ -1,123 +1,228 @@
-import { DecoraftError, type OrderedKey } from '../../../base/index.js';
-import { decodeKey } from '../../../rows/index.js';
+import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
 import { decodeState } from '../../fields/decoder.js';
-import { getTable, initialRows } from '../../fields/table-fields.js';
+import { getConstraints, getTable, initialRows } from '../../fields/table-fields.js';
+import type { OpenTables, Writer } from '../../replica/execution/open-tables.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { Draft } from './draft.js';
-import { type Command, OpenTable, type Write } from './table-methods.js';
-import type { OpenTables, Writer, WriteTotals } from '../../replica/execution/open-tables.js';
+import { listConversions, type MigrationStep } from '../../replica/machines/row-migration.js';
+import type { Directory, TableHead } from '../directory.js';
+import { createIndexId, type IndexSet, toIndexSet } from '../indexes/index-rows.js';
+import { toTablePrefix } from '../keys.js';
+import type { MachineStore } from '../machine-store.js';
+import { type DirectoryChange, type Draft, RowChanges } from '../row-changes.js';
+import { type RewriteOptions, rewriteRows } from './rewrite.js';
+import { decodeStoredRow } from './row-content.js';
+import { OpenTable } from './table-methods.js';
 import { TableRows } from './table-rows.js';
-import type { TableStore } from '../machine-store.js';
 
-/** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
-export type RowListener = (machine: RegisteredMachine, table: string, key: OrderedKey) => void;
+/** The indexes of each table, by the `RegisteredMachine.tables` that all instances of a class share. */
+const indexesByClass = new WeakMap<readonly string[], ReadonlyMap<string, IndexSet>>();
 
 /**
- * The tables of one instance during one call. The draft is created when the call first uses a table, so a call that
- * uses none reads nothing.
+ * The tables of one instance during one call. A call that uses no table reads nothing.
+ *
+ * The stored directory may be older than the machine's code. The first use adapts it to that code, so calls need not
+ * wait until the sweep has reached their instance.
  */
-export class CallTables implements OpenTables {
-  readonly #store: TableStore;
-  readonly #machine: RegisteredMachine;
-  readonly #listener: RowListener | undefined;
-  /** The tables that the call has used, by the names of their fields. */
-  readonly #tables = new Map<string, OpenTable>();
-  #draft: Draft | undefined;
+export class InstanceTables implements OpenTables {
+  readonly store: MachineStore;
+  readonly machine: RegisteredMachine;
+  readonly changes: RowChanges;
   /** Without it, the tables refuse writes. */
-  readonly #command: Command | undefined;
-  readonly #writes: Write[] = [];
-  readonly #totals: WriteTotals;
+  readonly writer: Writer | undefined;
+  /** The tables that the call has used, in the order of `machine.tables`. */
+  readonly #tables: OpenTable[] = [];
+  #change: DirectoryChange | undefined;
   #bytesBefore = 0;
 
-  constructor(
-    store: TableStore,
-    machine: RegisteredMachine,
-    writer: Writer | undefined,
-    listener: RowListener | undefined,
-    totals: WriteTotals,
-  ) {
-    this.#totals = totals;
-    this.#store = store;
-    this.#machine = machine;
-    this.#listener = listener;
-    this.#command = writer && { writer, admitWrite: (write, bytes) => this.#admitWrite(write, bytes) };
+  /** @param changes Must not have other tables of this instance. */
+  constructor(store: MachineStore, machine: RegisteredMachine, writer?: Writer, changes = new RowChanges()) {
+    this.store = store;
+    this.machine = machine;
+    this.writer = writer;
+    this.changes = changes;
+    if (writer && initialRows.has(machine.instance)) this.open();
+  }
+
+  get draft(): Draft {
+    return this.changes.getDraft(this.store);
+  }
+
+  get directory(): Directory {
+    return this.open().after;
   }
 
   get bytes(): number {
-    return this.#getDraft().bytes;
+    return this.directory.heads.reduce((sum, head) => sum + head.bytes, 0);
   }
 
   get addedBytes(): number {
-    return this.#draft ? this.#draft.bytes - this.#bytesBefore : 0;
+    return this.#change ? this.bytes - this.#bytesBefore : 0;
   }
 
   get writes(): unknown {
-    const writesByTable: Record<string, unknown[]> = {};
-    for (const { row, table } of this.#writes) {
-      const { entries, key, value } = row;
-      const writes = writesByTable[table] ?? [];
-      writes.push({ key: key && decodeKey(key, 0)[0], value: value && decodeState(value), entries });
-      writesByTable[table] = writes;
+    const writes = Object.fromEntries(this.machine.tables.map((name): [string, unknown[]] => [name, []]));
+    // This must not open the directory: the commit would store its adaptation, and only some replicas check.
+    const change = this.#change;
+    if (!change) return writes;
+    for (const [table, key, bytes] of this.draft.listTableRows(change)) {
+      const row = bytes && decodeStoredRow(bytes);
+      writes[table]?.push({ key, value: row && decodeState(row.value), entries: row?.entries });
     }
-    return writesByTable;
+    for (const { name, prefix } of change.before.heads)
+      if (this.findHead(name)?.prefix !== prefix) writes[name]?.push('emptied');
+    return writes;
   }
 
   get(name: string): OpenTable {
-    const known = this.#tables.get(name);
-    if (known) return known;
-    const table = new OpenTable(new TableRows(this.#getDraft(), name), this.#command);
-    this.#tables.set(name, table);
-    return table;
+    const at = this.machine.tables.indexOf(name);
+    this.#tables[at] ??= new OpenTable(new TableRows(this, name));
+    return this.#tables[at];
   }
 
   find(instance: object, field: object): OpenTable | undefined {
-    const name = this.#machine.tables.find((each) => getTable(instance, each) === field);
+    const name = this.machine.tables.find((each) => getTable(instance, each) === field);
     return name === undefined ? undefined : this.get(name);
   }
 
-  commit(): void {
-    const { instance } = this.#machine;
-    if (this.#writes.length === 0 && !initialRows.has(instance)) return;
-    for (const { row, table } of this.#writes)
-      if (row.key) this.#listener?.(this.#machine, table, decodeKey(row.key, 0)[0]);
-    this.#getDraft().save();
-    initialRows.delete(instance);
-  }
-
-  #getDraft(): Draft {
-    this.#draft ??= this.#createDraft();
-    return this.#draft;
-  }
-
   /**
+   * Adds the directory to the changes, once.
+   *
    * A `migrate()` may have turned a Map into a table. That can happen in a query, which must not store anything. So
-   * those rows stay in `initialRows`, and are added to each new draft until a command or the sweep has stored them.
+   * those rows stay in `initialRows`, and are added here until a command or the sweep has stored them.
    */
-  #createDraft(): Draft {
-    const draft = new Draft(this.#store, this.#machine);
-    for (const [name, rows] of initialRows.get(this.#machine.instance) ?? []) {
+  open(): DirectoryChange {
+    if (this.#change) return this.#change;
+    const { machine, store } = this;
+    const before = store.directories.get(machine.key);
+    this.#change = { machine, before, after: before };
+    this.draft.directories.push(this.#change);
+    if (before.heads.length > 0) this.#adaptToCode(before);
+    for (const [name, rows] of initialRows.get(machine.instance) ?? []) {
       // A live query finds these rows in the draft, where its reads are not tracked. Storing them writes the directory.
-      this.#store.watched.dependOn(draft.owner);
-      const table = new TableRows(draft, name);
-      for (const row of rows) table.put(row);
+      store.watched.dependOn(before.owner);
+      const table = new TableRows(this, name);
+      for (const row of rows) table.replace(row.key, table.find(row.key), table.toStoredRow(row));
     }
-    this.#bytesBefore = draft.bytes;
-    return draft;
+    this.#bytesBefore = this.bytes;
+    return this.#change;
   }
 
-  #admitWrite(write: Write, bytes: number): void {
-    const { maxWrites, maxWrittenBytes } = this.#store.rules;
-    const totals = this.#totals;
-    if (totals.rowCount === maxWrites || totals.rowBytes + bytes > maxWrittenBytes) {
-      const problem = `a command may write ${maxWrites} rows and ${maxWrittenBytes} bytes`;
-      const remedy = 'divide the work, for example with this.schedule(0, …)';
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${this.#machine.name}.${write.table}: ${problem}; ${remedy}`,
-      );
-    }
-    this.#writes.push(write);
-    totals.rowCount += 1;
-    totals.rowBytes += bytes;
+  get needsRewrite(): boolean {
+    return this.directory.heads.some(({ rewriteAfter }) => rewriteAfter !== undefined);
   }
+
+  /** Continues the rewrites of all tables, and stores the result. Returns the part of the budget that is used. */
+  rewrite(budget: number, options: RewriteOptions): number {
+    let used = 0;
+    this.open();
+    for (const name of this.machine.tables)
+      used += rewriteRows(new TableRows(this, name), budget - used, options);
+    this.changes.commit();
+    return used;
+  }
+
+  getIndexes(table: string): IndexSet {
+    const { machine } = this;
+    let byTable = indexesByClass.get(machine.tables);
+    if (!byTable) {
+      byTable = new Map(machine.tables.map((name) => [name, listIndexes(machine, name)]));
+      indexesByClass.set(machine.tables, byTable);
+    }
+    return byTable.get(table)!;
+  }
+
+  /** Returns `undefined` while the table is empty. */
+  findHead(table: string): TableHead | undefined {
+    return this.directory.heads.find(({ name }) => name === table);
+  }
+
+  /** Creates the head of a table that receives its first row. Without older rows, all its indexes are built. */
+  addHead(name: string): TableHead {
+    const { heads, nextGeneration: generation, owner } = this.directory;
+    const { version } = this.machine;
+    const indexes = this.getIndexes(name);
+    const head: TableHead = {
+      name,
+      generation,
+      prefix: toTablePrefix(owner, generation),
+      size: 0,
+      bytes: 0,
+      version,
+      declaredIndexes: indexes.id,
+      builtIndexes: indexes.all.map(({ id }) => id),
+      rewriteAfter: undefined,
+      failedBehaviour: 0,
+    };
+    this.open().after = {
+      ...this.directory,
+      version,
+      nextGeneration: generation + 1,
+      heads: [...heads, head],
+    };
+    return head;
+  }
+
+  /** Replaces the head with the same name. */
+  setHead(head: TableHead): void {
+    const heads = this.directory.heads.map((other) => (other.name === head.name ? head : other));
+    this.open().after = { ...this.directory, heads };
+  }
+
+  /** Empties a table in constant time. Its rows become garbage, which the background work deletes. */
+  removeHead(table: string): void {
+    const { directory, draft } = this;
+    const head = this.findHead(table);
+    if (!head) return;
+    const heads = directory.heads.filter((other) => other !== head);
+    this.open().after = { ...directory, hasGarbage: directory.hasGarbage || head.size > 0, heads };
+    if (head.size > 0) draft.claims = draft.claims.filter(({ entry }) => !entry.startsWith(head.prefix));
+  }
+
+  /** Drops and renames tables as the releases since `stored` have declared, and starts their rewrites. Reads no row. */
+  #adaptToCode(stored: Directory): void {
+    const { tables, version } = this.machine;
+    const migrations = this.store.getMigrationsSince(stored.version);
+    for (const migration of migrations) this.#dropAndRename(migration);
+    if (stored.version !== version) this.open().after = { ...this.directory, version };
+    for (const head of this.directory.heads)
+      if (tables.includes(head.name)) this.#adaptHead(head, migrations);
+  }
+
+  #dropAndRename(migration: MigrationStep): void {
+    for (const table of migration.dropped ?? []) this.removeHead(table);
+    const byName = Object.fromEntries(this.directory.heads.map((head) => [head.name, head]));
+    const heads = Object.entries(carryFields(byName, migration)).map(([name, head]) => ({ ...head, name }));
+    this.open().after = { ...this.directory, heads };
+  }
+
+  /** @param newMigrations The migrations since the directory was stored. */
+  #adaptHead(head: TableHead, newMigrations: readonly MigrationStep[]): void {
+    const { machine, store } = this;
+    const { failedBehaviour, name, version } = head;
+    const { all, id: declaredIndexes } = this.getIndexes(name);
+    const haveValuesChanged = listConversions(newMigrations, name).length > 0;
+    const mayRepairFailure = failedBehaviour !== 0 && failedBehaviour !== store.behaviour;
+    if (declaredIndexes !== head.declaredIndexes || haveValuesChanged || mayRepairFailure) {
+      const kept = head.builtIndexes.filter((built) => all.some(({ id }) => id === built));
+      // A migrated value may have another key in any index, so a migration of the values invalidates all indexes.
+      const builtIndexes = haveValuesChanged ? [] : kept;
+      this.setHead({ ...head, builtIndexes, declaredIndexes, rewriteAfter: '', failedBehaviour: 0 });
+    }
+    // If no migration converts these rows, they already fit the active version, and need no earlier release.
+    if (version !== machine.version && listConversions(store.getMigrationsSince(version), name).length === 0)
+      this.setHead({ ...this.findHead(name)!, version: machine.version });
+  }
+}
+
+function listIndexes(machine: RegisteredMachine, table: string): IndexSet {
+  const { indexes } = getTable(machine.instance, table);
+  const names = Object.keys(indexes).toSorted();
+  return toIndexSet(
+    names.map((name) => {
+      const { countPrefix, unique = false } = getConstraints(indexes[name]!);
+      const hash = machine.table.code?.fingerprint[toTableIndexPart(table, name)] ?? '';
+      const id = createIndexId(`${name} ${hash}`, { countPrefix, isUnique: unique });
+      return { id, name, place: `${machine.name}.${table}.index('${name}')` };
+    }),
+  );
 }

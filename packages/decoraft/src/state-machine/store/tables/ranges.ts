@@ -7,12 +7,31 @@ import {
   type KeyRange,
   type OrderedKey,
   type PageRequest,
+  type RowKey,
+  type RowRange,
   type SelectionOptions,
 } from '../../../base/index.js';
 import { formatCursor, MAX_PAGE_BYTES, parseCursors } from '../../../protocol/index.js';
-import { type KeyKind, toRowRange } from '../../../rows/index.js';
+import { type KeyKind, type KeySpace, type MachineRow, toRowRange } from '../../../rows/index.js';
 import type { TablePage } from '../../api/table.js';
-import type { RowOrder } from './orders.js';
+import type { RowContent } from './row-content.js';
+
+/**
+ * The rows of a table in one order. Each order of a table has another `base`.
+ *
+ * @typeParam Item A row as the user's code receives it.
+ * @typeParam After The type of the option `after` of `range`.
+ */
+export interface RowOrder<Item, After> extends KeySpace {
+  readonly rows: { getPosition(found: MachineRow, base: RowKey): RowKey };
+  /** Returns the place of a row in this order: its encoded key, which in an index follows the encoded index key. */
+  toPosition(after: After): RowKey;
+  /** Like `TableRows.scan`. For an index, yields its entries. */
+  scan(range: RowRange, expectedCount: number): Iterable<MachineRow>;
+  getContent(found: MachineRow): RowContent;
+  /** May run a migration. This is a separate call, so that a reader can check its limits first. */
+  decode(content: RowContent, found: MachineRow): Item;
+}
 
 const INDEX_FILTERS = [...KEY_FILTERS, 'equals'];
 const RANGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
@@ -44,6 +63,7 @@ export function readRange<Item, After>(
       throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
     }
     items.push(order.decode(content, found));
+    if (items.length === range.limit) break;
   }
   return items;
 }

@@ -1,151 +1,93 @@
 /**
- * Brings stored rows up to date after a release.
- *
- * A *rewrite* reads each row of one table, and writes it again with the active code. That stores the migrated value,
- * and adds the entries of new indexes. The *sweep* visits the directories of all instances of a machine, and does the
- * rewrites that they need. Both stop when their budget is used, and keep their progress in replicated state.
+ * A *rewrite* reads each row of one table after a release, and writes it again with the active code. That stores the
+ * migrated value, and adds the entries of new indexes. The head of the table keeps the progress.
  */
-import { type OrderedKey, rethrowFault, type RowKey } from '../../../base/index.js';
-import { decodeKey, type MachineRow, toPrefixRange } from '../../../rows/index.js';
-import { type EncodedRow, encodeRow } from '../../fields/table-fields.js';
-import { CallFailed, type UserCalls } from '../../replica/execution/user-calls.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import { Draft } from './draft.js';
-import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from '../directory.js';
-import { readContent } from './row-content.js';
-import { TableRows } from './table-rows.js';
-import type { TableStore } from '../machine-store.js';
+import { DecoraftError, getErrorMessageWithoutCode, rethrowFault, type RowKey } from '../../../base/index.js';
+import { decodeKey, getRangeAfter, type MachineRow, toPrefixRange } from '../../../rows/index.js';
+import { reportBug } from '../../fields/bugs.js';
+import { encodeRow } from '../../fields/table-fields.js';
+import type { CallFailed } from '../../replica/execution/user-calls.js';
+import { VALUES } from '../keys.js';
+import { decodeStoredRow, readContent } from './row-content.js';
+import type { TableRows } from './table-rows.js';
 
-/** Receives the error of the user's migration or index function, for the first row of a table that has failed. */
-export type FailureListener = (table: TableRows, key: OrderedKey, thrown: unknown) => void;
-
-/** Continues the sweep of a store for one round, if one is in progress. Wakes no entity. */
-export function* continueSweep(
-  store: TableStore,
-  calls: UserCalls,
-  onFailure: FailureListener,
-): PausableWork {
-  const { summary } = store;
-  let budget = store.rules.rewrittenRowsPerRound;
-  const { verdictCount } = calls;
-  while (budget > 0 && summary.sweepFrom !== undefined && calls.verdictCount === verdictCount) {
-    yield;
-    const [firstRow] = store.rows.list({ from: summary.sweepFrom, to: GARBAGE }, 1);
-    if (!firstRow) {
-      summary.sweepFrom = undefined;
-      return;
-    }
-    const owner = readOwner(firstRow[0]);
-    budget -= yield* calls.step(() => rewriteInstance(store, calls, owner, budget, onFailure));
-    // If the budget is used up, this instance may have further rows, so the next round visits it again.
-    summary.sweepFrom = budget > 0 ? toPrefixRange(owner).to : owner;
-    budget -= store.rules.directoryCost;
-  }
-}
-
-/** Continues the rewrites of the tables of one instance, and returns the part of the budget that they have used. */
-function rewriteInstance(
-  store: TableStore,
-  calls: UserCalls,
-  owner: RowKey,
-  budget: number,
-  onFailure: FailureListener,
-): number {
-  // Index functions and migrations of rows read no field, so the instance of the active class serves for all entities.
-  const machine = { ...store.machine.active, key: readEntityKey(owner) };
-  const rewrite = (failure?: CallFailed): number => {
-    const draft = new Draft(store, machine);
-    let used = 0;
-    for (const name of machine.tables)
-      if (used < budget) used += rewriteRows(new TableRows(draft, name), budget - used, onFailure, failure);
-    draft.save();
-    return used;
-  };
-  const call = { machine, method: `the migration of the rows of ${machine.name}`, key: machine.key };
-  try {
-    return calls.runLogged(call, rewrite);
-  } catch (thrown) {
-    if (thrown instanceof CallFailed) return rewrite(thrown);
-    throw thrown;
-  }
+export interface RewriteOptions {
+  /**
+   * Receives the first row for which the user's code throws. Such rows stay as they are, and the new indexes of the
+   * table stay unavailable. Without this option, the rewrite throws that error.
+   */
+  readonly onFailure?: typeof reportFailedRow;
+  /** Fails each row with this error, and runs no code of the user. */
+  readonly failure?: CallFailed | undefined;
 }
 
 /**
  * Continues the rewrite of a table, if one is pending.
  *
- * @param onFailure With it, a row for which the user's code throws stays as it is, and the rewrite continues. The
- *   new indexes of the table then stay unavailable. Without it, this function throws that error.
- * @param failure Fails each row with this error, and runs no code of the user.
  * @returns The part of the budget that is used. A large last row may exceed the budget.
  */
 export function rewriteRows(
   table: TableRows,
   budget: number,
-  onFailure?: FailureListener,
-  failure?: CallFailed,
+  { failure, onFailure }: RewriteOptions = {},
 ): number {
-  const { draft, head } = table;
-  if (head?.rewriteAfter === undefined) return 0;
-  const { rows, used, stoppedAt } = takeRows(table, head.rewriteAfter, budget);
+  const { head, indexes, tables } = table;
+  if (head?.rewriteAfter === undefined || budget <= 0) return 0;
+  const { rows, used } = takeRows(table, head.rewriteAfter, budget);
+  let { failedBehaviour } = head;
   for (const before of rows) {
     const key = table.getPosition(before, VALUES);
-    const { weight } = decodeStoredRow(before.value);
     try {
       if (failure) throw failure;
-      const row = encodeRow(table.field, key, table.readValue(readContent(before)), table.place);
-      table.replace(key, before, { ...row, version: draft.machine.version, weight });
-      noteDuplicates(table, row);
+      rewriteRow(table, key, before);
     } catch (thrown) {
       rethrowFault();
       if (!onFailure) throw thrown;
-      const isFirstFailure = head.failedBehaviour === 0;
-      if (isFirstFailure) onFailure(table, decodeKey(key, 0)[0], thrown);
-      head.failedBehaviour = draft.store.behaviour;
+      if (failedBehaviour === 0) onFailure(table, key, thrown);
+      failedBehaviour = tables.store.behaviour;
     }
   }
-  head.rewriteAfter = stoppedAt;
-  const hasReachedEnd = stoppedAt === undefined;
-  if (hasReachedEnd && head.failedBehaviour === 0) {
-    head.builtIndexes = head.declaredIndexes;
-    head.version = draft.machine.version;
-  }
+  const hasReachedEnd = used < budget;
+  const rewriteAfter = hasReachedEnd ? undefined : table.getPosition(rows.at(-1)!, VALUES);
+  const finished = { builtIndexes: indexes.all.map(({ id }) => id), version: tables.machine.version };
+  const isFinished = hasReachedEnd && failedBehaviour === 0;
+  tables.setHead({ ...head, rewriteAfter, failedBehaviour, ...(isFinished && finished) });
   return used;
+}
+
+function rewriteRow(table: TableRows, key: RowKey, before: MachineRow): void {
+  const { draft, field, indexes, name, place, tables } = table;
+  const row = table.toStoredRow(encodeRow(field, key, table.readValue(readContent(before)), place));
+  table.replace(key, before, { ...row, weight: decodeStoredRow(before.value).weight });
+  // A unique index keeps the duplicates from before it was declared. Only a person can choose among them.
+  for (const entry of row.entries) {
+    const index = indexes.unique.find(({ id }) => id === entry.index);
+    const other = index && table.indexRows.listHolders(entry, 2).find((holder) => holder !== key);
+    if (!other) continue;
+    const problem = `${name}.index('${index.name}') is unique, but the older rows ${formatKey(other)} and ${formatKey(key)} share a key`;
+    draft.duplicates.push({ machine: tables.machine, message: `${problem}; change or delete one of them` });
+  }
+}
+
+/** Makes the leader log the error of a row that could not be migrated or indexed. */
+export function reportFailedRow({ name, tables }: TableRows, key: RowKey, thrown: unknown): void {
+  reportBug(tables.machine, name, thrown);
+  const message = `${name}.get(${formatKey(key)}): ${getErrorMessageWithoutCode(thrown)}`;
+  tables.store.reportRow(tables.machine, DecoraftError.from(thrown).code, message);
 }
 
 const formatKey = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);
 
-/** A unique index keeps the duplicates from before it was declared. Only a person can choose among them. */
-function noteDuplicates(table: TableRows, row: EncodedRow): void {
-  for (const { entry, index } of table.listUniqueEntries(row)) {
-    const other = table.findOtherHolder(entry, row.key);
-    if (other === undefined) continue;
-    const problem = `${table.name}.index('${index}') is unique, but the older rows ${formatKey(other)} and ${formatKey(row.key)} share a key`;
-    table.draft.duplicates.push(`${problem}; change or delete one of them`);
-  }
-}
-
-interface TakenRows {
-  readonly rows: readonly MachineRow[];
-  /** The part of the budget that the rows cost. */
-  readonly used: number;
-  /** The key of the row that has used up the budget; `undefined` if the table has ended before. */
-  readonly stoppedAt: RowKey | undefined;
-}
-
 /** Collects the rows that follow a key. They are read first, because no row may be written during a scan. */
-function takeRows(table: TableRows, after: RowKey, budget: number): TakenRows {
+function takeRows(table: TableRows, after: RowKey, budget: number) {
+  const { sweeps, tables } = table.draft.store.core.semantics;
   const rows: MachineRow[] = [];
   let used = 0;
-  for (const row of table.scan({ from: `${VALUES}${after}\0`, to: ENTRIES }, Infinity)) {
+  for (const row of table.scan(getRangeAfter(toPrefixRange(VALUES), VALUES + after), budget)) {
     rows.push(row);
-    used += getRewriteCost(row.value, table.draft.store);
-    if (used >= budget) return { rows, used, stoppedAt: table.getPosition(row, VALUES) };
+    // A small row costs 1. A large row costs more, so that a round rewrites about `bytesPerRound`.
+    used += Math.ceil((sweeps.fast.budget * row.value.length) / tables.bytesPerRound);
+    if (used >= budget) break;
   }
-  return { rows, used, stoppedAt: undefined };
-}
-
-/** Returns 1 for a small row. A large row costs more, so that a round rewrites about `bytesPerRound`. */
-function getRewriteCost(storedRow: Uint8Array, store: TableStore): number {
-  const { bytesPerRound, rewrittenRowsPerRound } = store.rules;
-  return Math.ceil((rewrittenRowsPerRound * storedRow.length) / bytesPerRound);
+  return { rows, used };
 }

@@ -1,10 +1,35 @@
-/** Reads the key and the value of a table's row, from its bytes or from the cache. Each read returns new objects. */
-import type { OrderedKey } from '../../../base/index.js';
+/** Encodes a table's row, and reads it from its bytes or from the cache. Each read returns new objects. */
+import { ByteReader, ByteWriter, type OrderedKey } from '../../../base/index.js';
 import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { decodeState } from '../../fields/decoder.js';
 import { measureBytes } from '../../fields/memory.js';
 import { copyTemplate, createTemplate, NO_TEMPLATE } from '../../fields/template.js';
-import { decodeStoredRow, findKeyStart } from '../directory.js';
+import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
+import { findKeyStart } from '../keys.js';
+
+/** One row of a table. It lists its index entries, so deleting the row needs none of the user's index functions. */
+export interface StoredRow {
+  readonly value: Uint8Array;
+  readonly entries: Entries;
+  /** The version of the machine that has written the value. Later migrations apply when the row is read. */
+  readonly version: number;
+  /**
+   * The bytes that quotas count for the row. They are measured when a command sets it, and a rewrite keeps them: a
+   * user should not pay for a migration or an index that a release adds.
+   */
+  readonly weight: number;
+}
+
+export function encodeStoredRow({ entries, value, version, weight }: StoredRow): Uint8Array {
+  const writer = new ByteWriter(weight).u32(version).bytes(value).u32(weight);
+  writeEntries(writer, entries);
+  return writer.finish();
+}
+
+export function decodeStoredRow(bytes: Uint8Array): StoredRow {
+  const reader = new ByteReader(bytes);
+  return { version: reader.u32(), value: reader.bytes(), weight: reader.u32(), entries: readEntries(reader) };
+}
 
 export interface RowContent {
   /** See `StoredRow.version`. */
@@ -21,10 +46,10 @@ class EncodedContent implements RowContent {
   readonly #value: Uint8Array;
 
   constructor(row: MachineRow) {
-    const { value, version } = decodeStoredRow(row.value);
-    this.version = version;
+    const reader = new ByteReader(row.value);
+    this.version = reader.u32();
+    this.#value = reader.bytes();
     this.#row = row;
-    this.#value = value;
   }
 
   get valueBytes(): number {

@@ -7,10 +7,8 @@ import {
 } from '../../../base/index.js';
 import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
-import { type EncodedRow, encodeRow } from '../../fields/table-fields.js';
-import { UniqueViolation } from '../../fields/index-keys.js';
-import { decodeStoredRow, toTablePrefix } from '../directory.js';
-import type { Writer } from '../../replica/execution/open-tables.js';
+import { encodeRow } from '../../fields/table-fields.js';
+import type { Index } from '../indexes/index-rows.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
 import { rewriteRows } from './rewrite.js';
@@ -18,33 +16,16 @@ import { readContent } from './row-content.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
 import type { Semantics } from '../../semantics/versions.js';
 
-/** One call of `set`, `delete` or `clear`. A `delete` has only the key of its row, and a `clear` has no key. */
-export interface Write {
-  readonly table: string;
-  readonly row: Partial<EncodedRow>;
-}
-
-/** The running command, as its tables see it. */
-export interface Command {
-  readonly writer: Writer;
-  /** Records a write before it is made. @throws DecoraftError `InvalidArgument` above the limits of a command. */
-  admitWrite(write: Write, bytes: number): void;
-}
-
 /** One table as the user's code sees it during one call. The interface `Table` documents the methods. */
 export class OpenTable implements AnyTable {
   readonly #rows: TableRows;
-  /** `undefined` in a query or an access rule, which may only read. */
-  readonly #command: Command | undefined;
 
-  constructor(rows: TableRows, command: Command | undefined) {
+  constructor(rows: TableRows) {
     this.#rows = rows;
-    this.#command = command;
-    // A live query depends on the rows that it reads, but two changes write none of those. `clear()` only writes the
+    // A live query depends on the rows that it reads, but two changes write none of those. `clear()` only reports the
     // prefix of the table. The first row of an empty table has a prefix that is not known yet, but it also changes
     // the directory.
-    const { draft, head } = rows;
-    this.#dependOn(head ? toTablePrefix(draft.owner, head) : draft.owner);
+    this.#dependOn(rows.head?.prefix ?? rows.tables.directory.owner);
   }
 
   get #rules(): Semantics['tables'] {
@@ -52,7 +33,7 @@ export class OpenTable implements AnyTable {
   }
 
   get size(): number {
-    this.#dependOn(this.#rows.draft.owner);
+    this.#dependOn(this.#rows.tables.directory.owner);
     return this.#rows.head?.size ?? 0;
   }
 
@@ -73,22 +54,24 @@ export class OpenTable implements AnyTable {
   set(key: OrderedKey, value: unknown): void {
     const rows = this.#rows;
     const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place);
-    this.#admitWrite(row, rows.weigh(row));
-    if (row.entries.length > 0) this.#assertUnique(row);
-    rows.put(row);
+    const stored = rows.toStoredRow(row);
+    const { unique } = rows.indexes;
+    this.#admitWrite(stored.weight);
+    for (const index of unique) if (row.indexKeys[index.name]!.length > 0) this.#demandBuilt(index);
+    rows.replace(row.key, rows.find(row.key), stored, unique);
   }
 
   delete(key: OrderedKey): boolean {
     const encodedKey = this.#encodeKey(key);
-    this.#admitWrite({ key: encodedKey }, 0);
+    this.#admitWrite(0);
     const before = this.#rows.find(encodedKey);
     if (before) this.#rows.replace(encodedKey, before, undefined);
     return before !== undefined;
   }
 
   clear(): void {
-    this.#admitWrite({}, 0);
-    this.#rows.draft.removeHead(this.#rows.name);
+    this.#admitWrite(0);
+    this.#rows.tables.removeHead(this.#rows.name);
   }
 
   range(range: KeyRange): DecodedRow[] {
@@ -100,7 +83,7 @@ export class OpenTable implements AnyTable {
   }
 
   index(name: string): TableIndex<OrderedKey, unknown> {
-    const order = new IndexOrder(this.#rows, name, (place) => this.#demandBuilt(name, place));
+    const order = new IndexOrder(this.#rows, name, (index) => this.#demandBuilt(index));
     return {
       range: (range) => readRange(order, range, this.#rules.maxRangeBytes),
       page: (range) => readPage(order, range),
@@ -108,49 +91,44 @@ export class OpenTable implements AnyTable {
     };
   }
 
-  /** Checks the keys that a row adds to unique indexes. A row may keep a duplicate from before the index. */
-  #assertUnique(row: EncodedRow): void {
-    const rows = this.#rows;
-    for (const { entry, index } of rows.listUniqueEntries(row)) {
-      const place = `${rows.place}.index('${index}')`;
-      this.#demandBuilt(index, place);
-      if (rows.findOtherHolder(entry, row.key) === undefined) continue;
-      const stored = rows.find(row.key);
-      if (!stored || !decodeStoredRow(stored.value).entries.includes(entry))
-        throw new UniqueViolation(place, index);
-    }
-  }
-
   /** Through `demand`, a timer or message waits for the index instead of failing. */
-  #demandBuilt(name: string, place: string): void {
-    if (this.#command) this.#command.writer.demand(() => this.#assertBuilt(name, place));
-    else this.#assertBuilt(name, place);
+  #demandBuilt(index: Index): void {
+    const { writer } = this.#rows.tables;
+    if (writer) writer.demand(() => this.#assertBuilt(index));
+    else this.#assertBuilt(index);
   }
 
   #encodeKey(key: OrderedKey): RowKey {
     return encodeKey(key, this.#rows.place);
   }
 
-  #admitWrite(row: Partial<EncodedRow>, bytes: number): void {
-    const { name, place } = this.#rows;
-    if (!this.#command)
+  #admitWrite(bytes: number): void {
+    const { place, tables } = this.#rows;
+    const { changes, writer } = tables;
+    const { maxWrites, maxWrittenBytes } = this.#rules;
+    if (!writer)
       throw new DecoraftError('InvalidArgument', `only a command may change the table ${place}; use a @cmd`);
-    this.#command.admitWrite({ table: name, row }, bytes);
+    if (changes.writeCount === maxWrites || changes.writtenBytes + bytes > maxWrittenBytes) {
+      const problem = `a command may write ${maxWrites} rows and ${maxWrittenBytes} bytes`;
+      const remedy = 'divide the work, for example with this.schedule(0, …)';
+      throw new DecoraftError('InvalidArgument', `${place}: ${problem}; ${remedy}`);
+    }
+    changes.writeCount += 1;
+    changes.writtenBytes += bytes;
   }
 
   /**
    * Throws unless an index contains all rows. If the table is small, this builds the index in the draft, so that the
    * call need not wait for the sweep.
    */
-  #assertBuilt(name: string, place: string): void {
-    const { draft, head } = this.#rows;
-    const index = draft.identifyIndex(this.#rows.name, name);
-    if (!head || head.builtIndexes.includes(index)) return;
-    const budget = this.#rules.rewrittenRowsPerRound;
+  #assertBuilt({ id, place }: Index): void {
+    const rows = this.#rows;
+    if (!rows.head || rows.head.builtIndexes.includes(id)) return;
+    const { budget } = rows.draft.store.core.semantics.sweeps.fast;
     // Reading `size` also makes a live query depend on the directory, so it runs again when the index is built.
-    if (this.size < budget) rewriteRows(this.#rows, budget);
-    if (head.builtIndexes.includes(index)) return;
-    if (head.failedBehaviour === 0)
+    if (this.size < budget) rewriteRows(rows, budget);
+    if (rows.head.builtIndexes.includes(id)) return;
+    if (rows.head.failedBehaviour === 0)
       throw new DecoraftError('Unavailable', `${place} is being built; retry later`);
     const remedy = 'find its error in the log of the leader, and deploy a release that accepts it';
     throw new DecoraftError('Internal', `${place} cannot be built, because a row has failed; ${remedy}`);
@@ -158,6 +136,6 @@ export class OpenTable implements AnyTable {
 
   /** If a live query is running, makes it run again when the row with this key is written. */
   #dependOn(key: RowKey): void {
-    if (!this.#command) this.#rows.draft.store.watched.dependOn(key);
+    this.#rows.draft.store.watched.dependOn(key);
   }
 }

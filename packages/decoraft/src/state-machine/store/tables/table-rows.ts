@@ -1,22 +1,15 @@
-import { NO_BYTES, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
-import { decodeKey, encodeKey, listPrefixes, type MachineRow, toPrefixRange } from '../../../rows/index.js';
+import type { OrderedKey, RowKey, RowRange } from '../../../base/index.js';
+import type { MachineRow } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
-import { decodeCount, encodeCount } from '../../fields/index-keys.js';
-import { COUNTED, type EncodedRow, getConstraints, getTable } from '../../fields/table-fields.js';
+import { type EncodedRow, getTable } from '../../fields/table-fields.js';
+import { NO_ENTRIES, type StoredEntry, weighEntries } from '../../replica/common/stored-entries.js';
 import { listConversions } from '../../replica/machines/row-migration.js';
-import type { Draft } from './draft.js';
-import {
-  COUNTS,
-  decodeStoredRow,
-  encodeStoredRow,
-  ENTRIES,
-  GENERATION_BYTES,
-  type StoredRow,
-  type TableHead,
-  toTablePrefix,
-  VALUES,
-} from '../directory.js';
-import type { RowContent } from './row-content.js';
+import type { TableHead } from '../directory.js';
+import { type Index, IndexRows, type IndexSet } from '../indexes/index-rows.js';
+import { VALUES } from '../keys.js';
+import type { Draft } from '../row-changes.js';
+import type { InstanceTables } from './instance-tables.js';
+import { decodeStoredRow, encodeStoredRow, type RowContent, type StoredRow } from './row-content.js';
 
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */
 const OVERHEAD_BYTES = 32;
@@ -32,6 +25,7 @@ export interface DecodedRow {
  * rows. Checks no permission and no limit: `OpenTable` does that for the user's calls.
  */
 export class TableRows {
+  readonly tables: InstanceTables;
   readonly draft: Draft;
   /** The name of the field. */
   readonly name: string;
@@ -39,37 +33,43 @@ export class TableRows {
   readonly field: TableField;
   /** Names the table in errors. */
   readonly place: string;
-  /** The head that was last used, with its {@link toTablePrefix}. */
-  #known: { readonly head: TableHead; readonly prefix: RowKey } | undefined;
+  readonly indexes: IndexSet;
 
-  constructor(draft: Draft, name: string) {
-    this.draft = draft;
+  constructor(tables: InstanceTables, name: string) {
+    this.tables = tables;
+    this.draft = tables.draft;
     this.name = name;
-    this.field = getTable(draft.machine.instance, name);
-    this.place = `${draft.machine.name}.${name}`;
+    this.field = getTable(tables.machine.instance, name);
+    this.place = `${tables.machine.name}.${name}`;
+    this.indexes = tables.getIndexes(name);
   }
 
   /** `undefined` while the table is empty. */
   get head(): TableHead | undefined {
-    return this.draft.heads.get(this.name);
+    return this.tables.findHead(this.name);
+  }
+
+  get indexRows(): IndexRows {
+    // No index has rows directly under the owner, so that scope serves an empty table.
+    return new IndexRows(this.draft, this.head?.prefix ?? this.tables.directory.owner);
   }
 
   find(key: RowKey): MachineRow | undefined {
     const { draft, head } = this;
-    return head && draft.rows.find(this.#getPrefix(head) + VALUES + key);
+    return head && draft.find(head.prefix + VALUES + key);
   }
 
-  /** Returns the first rows or index entries in a range, which is relative to the prefix of this table. */
-  scan({ from, isReversed, to }: RowRange, limit: number): Iterable<MachineRow> {
+  /** Like `Draft.scan`, for a range of rows or index entries that is relative to the prefix of this table. */
+  scan({ from, isReversed, to }: RowRange, expectedCount: number): Iterable<MachineRow> {
     const { draft, head } = this;
-    if (!head) return [];
-    const prefix = this.#getPrefix(head);
-    return draft.rows.scan({ from: prefix + from, to: prefix + to, isReversed }, limit);
+    return head
+      ? draft.scan({ from: head.prefix + from, to: head.prefix + to, isReversed }, expectedCount)
+      : [];
   }
 
   /** Returns the key of a row or entry without the prefix of this table, and without `base`, such as `VALUES`. */
   getPosition({ key }: MachineRow, base: RowKey): RowKey {
-    return key.slice(this.draft.owner.length + GENERATION_BYTES + base.length);
+    return key.slice(this.head!.prefix.length + base.length);
   }
 
   /**
@@ -78,25 +78,29 @@ export class TableRows {
    * @throws DecoraftError `Internal` if the user's migration fails.
    */
   readValue(content: RowContent): unknown {
-    const { draft } = this;
+    const { machine, store } = this.tables;
     let value = content.readValue();
-    const version = Math.max(content.version, this.head?.version ?? 0);
-    if (version >= draft.machine.version) return value;
+    if (content.version >= machine.version) return value;
+    const version = Math.max(content.version, this.head!.version);
     const key = content.readKey();
-    for (const convert of listConversions(draft.getMigrationsSince(version), this.name))
+    for (const convert of listConversions(store.getMigrationsSince(version), this.name))
       value = convert(value, key);
     return value;
   }
 
-  /** Inserts or replaces a row. */
-  put(row: EncodedRow): void {
-    const { entries, key, value } = row;
-    this.replace(key, this.find(key), {
-      entries,
+  /** Names the entries of a new row, and estimates the bytes that the row and those take in the store. */
+  toStoredRow({ indexKeys, key, value }: EncodedRow): StoredRow {
+    const { directory, machine } = this.tables;
+    const entries: StoredEntry[] = [];
+    for (const { id, name } of this.indexes.all)
+      for (const indexKey of indexKeys[name]!) entries.push({ index: id, key: indexKey, value: '' });
+    const keyBytes = OVERHEAD_BYTES + directory.owner.length + key.length;
+    return {
+      version: machine.version,
       value,
-      version: this.draft.machine.version,
-      weight: this.weigh(row),
-    });
+      weight: keyBytes + value.length + weighEntries(keyBytes, entries),
+      entries,
+    };
   }
 
   /**
@@ -104,89 +108,24 @@ export class TableRows {
    *
    * @param current The result of {@link find} for this key.
    * @param after `undefined` deletes the row.
+   * @param unique See `IndexRows.update`.
    */
-  replace(key: RowKey, current: MachineRow | undefined, after: StoredRow | undefined): void {
-    const { draft } = this;
-    const head = this.head ?? draft.addHead(this.name);
-    const prefix = this.#getPrefix(head);
-    const bytes = current?.value;
-    const before = bytes && decodeStoredRow(bytes);
-    draft.rows.replace(prefix + VALUES + key, bytes, after && encodeStoredRow(after));
-
+  replace(
+    key: RowKey,
+    current: MachineRow | undefined,
+    after: StoredRow | undefined,
+    unique?: readonly Index[],
+  ): void {
+    const { draft, name, tables } = this;
+    const head = this.head ?? tables.addHead(name);
+    const stored = current?.value;
+    const before = stored && decodeStoredRow(stored);
+    draft.replace(head.prefix + VALUES + key, stored, after && encodeStoredRow(after));
     if (before?.entries.length || after?.entries.length)
-      this.#replaceEntries(prefix, key, before?.entries ?? [], after?.entries ?? []);
-    head.size += (after ? 1 : 0) - (before ? 1 : 0);
-    head.bytes += (after?.weight ?? 0) - (before?.weight ?? 0);
-    if (head.size === 0) draft.removeHead(this.name);
+      this.indexRows.update(key, before?.entries ?? NO_ENTRIES, after?.entries ?? NO_ENTRIES, unique);
+    const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
+    const bytes = head.bytes + (after?.weight ?? 0) - (before?.weight ?? 0);
+    if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes });
+    if (size === 0) tables.removeHead(name);
   }
-
-  #replaceEntries(prefix: RowKey, key: RowKey, before: readonly RowKey[], after: readonly RowKey[]): void {
-    const oldEntries = new Set(before);
-    const newEntries = new Set(after);
-    const counts = new Map<RowKey, number>();
-    const move = (entry: RowKey, change: 1 | -1): void => {
-      if (entry[0] === COUNTED)
-        for (const row of listCountRows(entry)) counts.set(row, (counts.get(row) ?? 0) + change);
-      else if (change > 0) this.draft.rows.replace(prefix + ENTRIES + entry + key, undefined, NO_BYTES);
-      else this.draft.rows.replace(prefix + ENTRIES + entry + key, NO_BYTES, undefined);
-    };
-    for (const entry of before) if (!newEntries.has(entry)) move(entry, -1);
-    for (const entry of after) if (!oldEntries.has(entry)) move(entry, 1);
-    for (const [row, change] of counts) {
-      if (change === 0) continue;
-      const count = this.draft.rows.find(prefix + row)?.value;
-      this.draft.rows.replace(prefix + row, count, encodeCount(decodeCount(count) + change));
-    }
-  }
-
-  /** Returns the number of entries of an index whose keys begin with these bytes. The index must count them. */
-  count(index: string, start: RowKey): number {
-    const { draft, head, place } = this;
-    return decodeCount(
-      head && draft.rows.find(this.#getPrefix(head) + COUNTS + encodeKey(index, place) + start)?.value,
-    );
-  }
-
-  /** Returns the entries of a row in unique indexes, with the names of those. */
-  listUniqueEntries({
-    entries,
-  }: Pick<EncodedRow, 'entries'>): readonly { readonly index: string; readonly entry: RowKey }[] {
-    const { indexes } = this.field;
-    return Object.entries(indexes).flatMap(([index, declaration]) => {
-      if (!getConstraints(declaration).unique) return [];
-      const name = encodeKey(index, this.place);
-      return entries.filter((entry) => entry.startsWith(name)).map((entry) => ({ index, entry }));
-    });
-  }
-
-  /** Returns the key of a row other than `own` that has the same entry. */
-  findOtherHolder(entry: RowKey, own: RowKey): RowKey | undefined {
-    const base = ENTRIES + entry;
-    const holders = Array.from(this.scan(toPrefixRange(base), 2), (row) => this.getPosition(row, base));
-    return holders.find((holder) => holder !== own);
-  }
-
-  /** Estimates the bytes that a row and its index entries take in the store. */
-  weigh({ entries, key, value }: EncodedRow): number {
-    const keyBytes = OVERHEAD_BYTES + this.draft.owner.length + key.length;
-    let bytes = keyBytes + value.length;
-    // Each index entry is stored twice: as a key of its own, and in the list within the row.
-    for (const entry of entries) bytes += keyBytes + 2 * entry.length;
-    return bytes;
-  }
-
-  #getPrefix(head: TableHead): RowKey {
-    if (this.#known?.head !== head) this.#known = { head, prefix: toTablePrefix(this.draft.owner, head) };
-    return this.#known.prefix;
-  }
-}
-
-/** Returns the counts to which an entry contributes, relative to the prefix of its table. */
-function listCountRows(counted: RowKey): readonly RowKey[] {
-  const nameStart = COUNTED.length + 1;
-  const [, keyStart] = decodeKey(counted, nameStart);
-  const base = COUNTS + counted.slice(nameStart, keyStart);
-  return listPrefixes(counted.slice(keyStart), counted.charCodeAt(COUNTED.length)).map(
-    (prefix) => base + prefix,
-  );
 }

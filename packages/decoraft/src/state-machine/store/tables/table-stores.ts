@@ -8,57 +8,36 @@
  * table with rows: the counts of the table, and the *generation* with which the keys of its rows begin. An index is
  * a further set of rows, its *entries*, whose keys sort in the order of the index.
  *
- * **A call** works on a *draft*: a copy of the directory, and an overlay that collects the changed rows. A command
- * that succeeds saves its draft. Any other draft is discarded, which is all that a rollback needs.
+ * **A call** writes to the `RowChanges` of its transaction, and reads the stored rows through them.
  *
- * **Background work** does what would take too long for one command. It runs in *rounds* of limited size. Each round
- * is part of applying a log entry, so all replicas do the same work at the same index. There are two kinds:
- *
- * - `clear()` and `destroy()` only remove heads. The rows that they leave behind are *garbage*, and are deleted later.
- * - After a release, rows may need a migration or entries in a new index. The *sweep* visits each directory, and
- *   *rewrites* such rows. Until then, a row is migrated whenever it is read, and a new index refuses reads.
+ * **Background work** does what would take too long for one command. `clear()` and `destroy()` only remove heads. The
+ * rows that they leave behind are *garbage*, which later entries delete in rounds. After a release, the sweep *rewrites*
+ * the rows that need a migration or entries in a new index: see `../sweep/`.
  *
  * Read the files in this order:
  *
- * 1. `layout.ts`: the keys and values of directories, rows and entries.
- * 2. `overlay.ts` and `draft.ts`: the unsaved changes of one instance.
- * 3. `table-rows.ts`: one table in a draft. It keeps the entries and the head in line with the rows.
- *    `row-content.ts` decodes a row, or copies it from the cache.
- * 4. `table-methods.ts`: the methods that the user calls. `orders.ts` and `ranges.ts` implement `range` and `page`.
- * 5. `call-tables.ts`: connects the fields of an instance with a draft, for one call. `open-tables.ts` is its interface.
- * 6. `table-store.ts`: stores the rows of one machine, and deletes garbage. `summary.ts` counts its tables.
- * 7. `rewrite.ts`: the sweep.
- * 8. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
+ * 1. `../keys.ts`, `../directory.ts` and `row-content.ts`: the stored keys and values.
+ * 2. `../row-changes.ts`: the pending changes. `../machine-store.ts` stores them, and deletes garbage.
+ * 3. `instance-tables.ts`: the directory of one instance during a call.
+ * 4. `table-rows.ts`: one table. It keeps the entries and the head in line with the rows. `rewrite.ts` renews them.
+ * 5. `table-methods.ts`: the methods that the user calls. `orders.ts` and `ranges.ts` implement `range` and `page`.
+ * 6. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
  */
-import {
-  ByteReader,
-  ByteWriter,
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  type OrderedKey,
-} from '../../../base/index.js';
-import { isTableIndexPart, type MachineId, readMany } from '../../../protocol/index.js';
+import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { type MachineId, readMany } from '../../../protocol/index.js';
+import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
+import type { Writer } from '../../replica/execution/open-tables.js';
+import { CallFailed } from '../../replica/execution/user-calls.js';
 import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
-import { CallTables, type RowListener } from './instance-tables.js';
-import { Draft } from './draft.js';
-import type { Writer } from '../../replica/execution/open-tables.js';
-import { continueSweep } from './rewrite.js';
-import {
-  createSummary,
-  getConstruction,
-  getOldestVersion,
-  readSummary,
-  type Summary,
-  writeSummary,
-} from '../summary.js';
-import type { TableRows } from './table-rows.js';
-import { TableStore } from '../machine-store.js';
-import { reportBug } from '../../fields/bugs.js';
+import { initialRows } from '../../fields/table-fields.js';
+import { MachineStore, type RowListeners } from '../machine-store.js';
+import type { RowChanges } from '../row-changes.js';
+import { getConstruction, getOldestVersion, readSummary, type Summary, writeSummary } from '../summary.js';
+import { InstanceTables } from './instance-tables.js';
+import { reportFailedRow } from './rewrite.js';
 
 /** The part of a snapshot that tables need in addition to their rows. */
 interface SavedState {
@@ -75,13 +54,13 @@ export class TableStores {
     convertForRestore: (head) => head,
   };
   /** Set by `decoraft replay`, which shows the rows that each command has changed. */
-  beforeRowChange: RowListener | undefined;
+  beforeRowChange: RowListeners['beforeRowChange'];
   readonly #core: ReplicaContext;
   /**
    * Sorted by machine ID. A replica also creates an empty store for a machine that only its own build has, so
    * replicated state must only depend on {@link listUsed}.
    */
-  #stores: readonly TableStore[] = [];
+  #stores: readonly MachineStore[] = [];
   /** The earliest log time of the next round. 0 after the last round, so that new work starts at once. */
   #nextRoundMs = 0;
 
@@ -97,96 +76,98 @@ export class TableStores {
     if (machine.newest.tables.length > 0 || machine.hasDroppedTables) this.getStore(machine.id);
   }
 
+  findStore(id: MachineId): MachineStore | undefined {
+    return this.#stores.find((store) => store.id === id);
+  }
+
   /** Returns the store of a machine, and creates it on first use. */
-  getStore(id: MachineId): TableStore {
-    const known = this.#stores.find((store) => store.id === id);
+  getStore(id: MachineId): MachineStore {
+    const known = this.findStore(id);
     if (known) return known;
-    const store = new TableStore(this.#core, id);
+    const store = new MachineStore(this.#core, id, this);
     this.#stores = [...this.#stores, store].toSorted((one, other) => one.id - other.id);
     return store;
   }
 
-  /** Returns the stores that have rows or background work. These are the same on every replica. */
-  listUsed(): readonly TableStore[] {
-    return this.#stores.filter(({ hasWork, summary }) => hasWork || summary.tablesByVersion.size > 0);
+  /** Returns the stores that have rows of tables. These are the same on every replica. */
+  listUsed(): readonly MachineStore[] {
+    return this.#stores.filter(
+      ({ summary }) => summary.ownersWithGarbage > 0 || summary.tablesByVersion.size > 0,
+    );
   }
 
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(
-    machine: RegisteredMachine,
-    writer?: Writer,
-    totals = { rowCount: 0, rowBytes: 0 },
-  ): CallTables | undefined {
+  open(machine: RegisteredMachine, writer?: Writer, changes?: RowChanges): InstanceTables | undefined {
     if (machine.tables.length === 0) return undefined;
-    return new CallTables(this.getStore(machine.id), machine, writer, this.beforeRowChange, totals);
+    return new InstanceTables(this.getStore(machine.id), machine, writer, changes);
   }
 
-  /** Whether the background work may have rows left to migrate or index. */
-  get isSweeping(): boolean {
-    return this.#stores.some(({ summary }) => summary.sweepFrom !== undefined);
-  }
-
-  /** Whether the background work has yet to migrate or index some rows of an instance. */
-  isRewriting(machine: MachineId, key: string | undefined): boolean {
-    const store = this.#stores.find(({ id }) => id === machine);
-    if (store?.summary.sweepFrom === undefined) return false;
-    const { heads } = new Draft(store, { ...store.machine.active, key });
-    return [...heads.values()].some(({ rewriteAfter }) => rewriteAfter !== undefined);
+  /** If the `migrate()` of an instance has turned a Map into a table, stores its rows. */
+  storeInitialRows(machine: RegisteredMachine): void {
+    if (!initialRows.has(machine.instance)) return;
+    const tables = this.open(machine)!;
+    tables.open();
+    tables.changes.commit();
   }
 
   /** Empties the tables of an instance that a command has destroyed. */
-  destroy(machine: RegisteredMachine): void {
+  destroy({ id, key }: RegisteredMachine): void {
     // After a rollback, an instance may have tables that its class lacks.
-    const store = this.#stores.find(({ id }) => id === machine.id);
-    if (!store) return;
-    const draft = new Draft(store, machine);
-    if (draft.heads.size === 0) return;
-    for (const name of draft.heads.keys()) draft.removeHead(name);
-    draft.save();
+    const store = this.findStore(id);
+    if (!store?.summary.tablesByVersion.size) return;
+    const before = store.directories.get(key);
+    if (before.heads.length > 0)
+      store.replaceDirectory(key, before, { ...before, hasGarbage: true, heads: [] });
   }
 
-  /** Ends the background work of a machine whose rows are all being deleted. */
-  forget(machine: MachineId): void {
-    const store = this.#stores.find(({ id }) => id === machine);
-    if (store) store.summary = createSummary();
+  needsRewrite(machine: MachineId, key: string | undefined): boolean {
+    const store = this.getStore(machine);
+    return new InstanceTables(store, { ...store.machine.active, key }).needsRewrite;
   }
 
-  /** Called when the group has activated other code of a machine. If stored rows may need a migration or new index entries, starts the background work for that. */
+  /** Runs `InstanceTables.rewrite` as a call of the log. Wakes no entity. */
+  rewrite(id: MachineId, key: string | undefined, budget: number): number {
+    const store = this.getStore(id);
+    if (store.directories.get(key).heads.length === 0) return 0;
+    // Index functions and migrations of rows read no field, so the instance of the active class serves for all entities.
+    const machine = { ...store.machine.active, key };
+    const rewrite = (failure?: CallFailed): number =>
+      new InstanceTables(store, machine).rewrite(budget, { onFailure: reportFailedRow, failure });
+    const call = { machine, method: `the migration of the rows of ${machine.name}`, key };
+    try {
+      return this.#core.calls.runLogged(call, rewrite);
+    } catch (thrown) {
+      if (thrown instanceof CallFailed) return rewrite(thrown);
+      throw thrown;
+    }
+  }
+
+  /** Called when the group has activated other code of a machine. */
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
-    const store = this.#stores.find(({ id }) => id === after.activated.machine);
+    const store = this.findStore(after.activated.machine);
     if (!store) return;
-    const { summary } = store;
     const oldVersion = before.activated.version;
     if (before.arguments && oldVersion < after.activated.version)
-      summary.constructions.push({ version: oldVersion, arguments: before.arguments });
-    // Any new code may repair a row that has failed, even if the version and the indexes are the same.
-    if (describeRowFormat(before) !== describeRowFormat(after) || summary.failedTables > 0)
-      store.beginSweep();
-    // A single machine has just run `migrate()`. If that has turned a Map into a table, this stores its rows.
-    this.open(store.machine.active)?.commit();
+      store.summary.constructions.push({ version: oldVersion, arguments: before.arguments });
+    this.storeInitialRows(store.machine.active);
   }
 
-  /** The log time at which {@link runDue} has work; `Infinity` if there is none. */
+  /** The log time at which {@link collectGarbage} has work; `Infinity` if there is none. */
   get nextDueMs(): number {
-    for (const store of this.#stores) if (store.hasWork) return this.#nextRoundMs;
+    for (const { summary } of this.#stores) if (summary.ownersWithGarbage > 0) return this.#nextRoundMs;
     return Infinity;
   }
 
-  /**
-   * Runs one round of background work.
-   *
-   * @param isIdle Whether the current entry only advances the time. In other entries, a round would delay commands.
-   */
-  *runDue(isIdle: boolean): PausableWork {
-    if (!isIdle) return;
-    for (const store of this.#stores.filter(({ hasWork }) => hasWork)) {
-      store.collectGarbage(this.#core.semantics.tables.deletedRowsPerRound);
-      yield* continueSweep(store, this.#core.calls, (table, key, thrown) =>
-        this.#reportFailedRow(table, key, thrown),
-      );
-    }
-    const hasMoreWork = this.nextDueMs !== Infinity;
-    this.#nextRoundMs = hasMoreWork ? this.#core.time + this.#core.semantics.tables.roundIntervalMs : 0;
+  /** Runs one round. */
+  collectGarbage(): void {
+    const { deletedRowsPerRound, roundIntervalMs } = this.#core.semantics.tables;
+    for (const store of this.#stores)
+      if (store.summary.ownersWithGarbage > 0) store.collectGarbage(deletedRowsPerRound);
+    this.#nextRoundMs = this.nextDueMs === Infinity ? 0 : this.#core.time + roundIntervalMs;
+  }
+
+  close(): void {
+    for (const store of this.#stores) store.directories.clear();
   }
 
   /** Returns a line for operators about each machine with rows that the active code cannot migrate or index. */
@@ -197,16 +178,6 @@ export class TableStores {
         ({ machine }) =>
           `tables of ${machine.name} have rows that cannot be migrated or indexed; the log has their errors, and the next release tries again`,
       );
-  }
-
-  /** Makes the leader log the error of a row that could not be migrated or indexed after a release. */
-  #reportFailedRow(table: TableRows, rowKey: OrderedKey, thrown: unknown): void {
-    const { effects, visibleIndex: index } = this.#core;
-    const { key = '', name: machine } = table.draft.machine;
-    reportBug(table.draft.machine, table.name, thrown);
-    const { code } = DecoraftError.from(thrown);
-    const message = `${table.name}.get(${JSON.stringify(rowKey)}): ${getErrorMessageWithoutCode(thrown)}`;
-    effects.addEffects([{ kind: 'row-failed', index, machine, key, code, message }]);
   }
 
   /** Returns `undefined` if there is nothing to save, so that a group without rows has no such section. */
@@ -238,7 +209,7 @@ export class TableStores {
     }
     return () => {
       this.#nextRoundMs = nextRoundMs;
-      for (const store of this.#stores) store.summary = createSummary();
+      for (const store of this.#stores) store.reset();
       for (const [id, summary] of summaries) this.getStore(id).summary = summary;
     };
   }
@@ -250,13 +221,4 @@ function decodeSavedState(data: SectionData | undefined): SavedState {
   const nextRoundMs = reader.f64();
   const summaries = readMany(reader, () => [reader.u32() as MachineId, readSummary(reader)] as const);
   return { nextRoundMs, summaries: new Map(summaries) };
-}
-
-/**
- * Returns the parts of a release on which stored rows depend, as text: the version of the machine, and the code of its
- * tables' indexes. A release that changes neither needs no sweep.
- */
-function describeRowFormat({ activated, code }: ActivatedOperations): string {
-  const indexes = Object.entries(code?.fingerprint ?? {}).filter(([part]) => isTableIndexPart(part));
-  return JSON.stringify([activated.version, indexes]);
 }

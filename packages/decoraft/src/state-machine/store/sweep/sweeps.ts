@@ -1,0 +1,143 @@
+/**
+ * # The sweep
+ *
+ * After a release, stored data may need a migration, or entries in a new index. The *sweep* of a machine visits its
+ * instances in the order of their keys. For each, it first rewrites the rows of the tables, and then migrates the record
+ * of the entity. Until then, old data is migrated whenever it is read, and a new index refuses reads.
+ *
+ * A sweep runs in *rounds* of limited size. Each round is part of applying a log entry, so all replicas do the same work
+ * at the same index.
+ */
+import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { isTableIndexPart, type MachineId } from '../../../protocol/index.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Section } from '../../replica/common/sections.js';
+import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { EntityStore } from '../entities/entity-store.js';
+import type { TableStores } from '../tables/table-stores.js';
+
+interface Sweep {
+  /** Identifies the version and the indexes of the entities. A release that keeps them does not restart the sweep. */
+  readonly goal: string;
+  /** Whether rows of tables may need a rewrite. */
+  readonly hasRows: boolean;
+  /** Whether entities that could not wake wait for another try. */
+  readonly isRetry: boolean;
+  /** The key of the last entity that is up to date; empty at the start. */
+  after: string;
+  /** The log time of the next round. */
+  dueMs: number;
+}
+
+interface Core extends ReplicaContext {
+  readonly entities: { readonly stores: ReadonlyMap<MachineId, EntityStore> };
+  readonly tables: TableStores;
+}
+
+export class Sweeps {
+  /** The sweeps in progress. Replicated, with their order. */
+  running = new Map<MachineId, Sweep>();
+  readonly section: Section = {
+    name: 'sweeps',
+    save: () =>
+      this.running.size > 0
+        ? { head: new ByteWriter().text(JSON.stringify([...this.running])).finish() }
+        : undefined,
+    decode: (data) => {
+      const saved = data ? (JSON.parse(new ByteReader(data.head).text()) as [MachineId, Sweep][]) : [];
+      return () => (this.running = new Map(saved));
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly #core: Core;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  get nextDueMs(): number {
+    let nextDueMs = Infinity;
+    for (const { dueMs } of this.running.values()) nextDueMs = Math.min(nextDueMs, dueMs);
+    return nextDueMs;
+  }
+
+  /** Whether rows of a machine's tables, or of any tables, may still need a migration or new index entries. */
+  hasRows(machine?: MachineId): boolean {
+    return [...this.running].some(([id, { hasRows }]) => hasRows && id === (machine ?? id));
+  }
+
+  /** Whether the sweep has yet to migrate or index some rows of an instance. */
+  isRewriting(machine: MachineId, key: string | undefined): boolean {
+    return this.hasRows(machine) && this.#core.tables.needsRewrite(machine, key);
+  }
+
+  /** Called when the group has activated other code of a machine. */
+  switched(before: ActivatedOperations, after: ActivatedOperations): void {
+    const { machine } = after.activated;
+    const { entities, tables } = this.#core;
+    // Any new code may repair a row or an entity that has failed, even if the version and the indexes are the same.
+    const hasFailedRows = Boolean(tables.findStore(machine)?.summary.failedTables);
+    const hasRows = hasFailedRows || describeRowFormat(before) !== describeRowFormat(after);
+    const hasNewCode = before.behaviour !== after.behaviour;
+    const isRetry = hasNewCode && entities.stores.get(machine)?.hasFailures(before.behaviour);
+    if (hasNewCode || hasRows) this.maybeBegin(machine, { hasRows, isRetry });
+  }
+
+  /** Starts a sweep if the data of a machine needs one. A sweep in progress starts again if it has new work. */
+  maybeBegin(machine: MachineId, { hasRows = false, isRetry = false }): void {
+    const { entities, tables } = this.#core;
+    const records = entities.stores.get(machine);
+    const earlier = this.running.get(machine);
+    const goal = records ? `${records.version}/${records.indexer.id}` : '';
+    const hasNewRows = hasRows && Boolean(tables.findStore(machine)?.summary.tablesByVersion.size);
+    if (goal === earlier?.goal && !hasNewRows && !isRetry) return;
+    const sweep = {
+      goal,
+      hasRows: hasNewRows || earlier?.hasRows === true,
+      isRetry: isRetry || earlier?.isRetry === true,
+      after: '',
+      dueMs: 0,
+    };
+    if (sweep.hasRows || sweep.isRetry || records?.needsSweep) this.running.set(machine, sweep);
+    else this.running.delete(machine);
+  }
+
+  /** Runs one round of each sweep that is due. */
+  *runDue(): PausableWork {
+    for (const [machine, sweep] of this.running)
+      if (sweep.dueMs <= this.#core.time) yield* this.#runRound(machine, sweep);
+  }
+
+  *#runRound(machine: MachineId, sweep: Sweep): PausableWork {
+    const { calls, entities, semantics, tables, time } = this.#core;
+    const { fast, instanceCost, slow } = semantics.sweeps;
+    const records = entities.stores.get(machine);
+    const pace = sweep.hasRows || sweep.isRetry || records?.indexer.isBuilding ? fast : slow;
+    const maxKeys = Math.ceil(pace.budget / instanceCost);
+    const keys = records?.listStored(sweep.after, maxKeys) ?? [undefined];
+    const { verdictCount } = calls;
+    let budget: number = pace.budget;
+    const mustPause = (): boolean => budget <= 0 || calls.verdictCount > verdictCount;
+    sweep.dueMs = time + pace.intervalMs;
+    for (const key of keys) {
+      if (mustPause()) return;
+      if (!records?.discardIfMoved(key!)) {
+        if (sweep.hasRows) budget -= yield* calls.step(() => tables.rewrite(machine, key, budget));
+        // The instance may have further rows, so the next round visits it again.
+        if (mustPause()) return;
+        if (records && !(yield* records.migrate(key!))) return;
+      }
+      budget -= instanceCost;
+      sweep.after = key ?? '';
+      yield;
+    }
+    if (keys.length < maxKeys) this.running.delete(machine);
+  }
+}
+
+/** Returns the parts of a release on which the rows of tables depend: its version, and the code of their indexes. */
+function describeRowFormat({ activated, code }: ActivatedOperations): string {
+  const indexes = Object.entries(code?.fingerprint ?? {}).filter(([part]) => isTableIndexPart(part));
+  return JSON.stringify([activated.version, indexes]);
+}
