@@ -1,9 +1,11 @@
 /**
- * The life of a large state, under heaps of 256 MB: `npm run bench -- disk cluster|growth [ENTITIES]`.
+ * The life of a large state, under heaps of 256 MB: `npm run bench -- disk cluster|growth|load [ENTITIES]`.
  *
  * - `cluster`: three voters with TLS, writing clients and entities of 1 kB. Compares restarts after `kill -9`
  *   with those of an empty node, and a new node with a plain copy.
  * - `growth`: one node with small entities, from 10,000 up.
+ * - `load`: one node whose entities of 1 kB have ten times the size of its cache. Shows its memory and its slowest
+ *   write, while 64 callers change random entities and append rows with an index.
  */
 import { createSecret } from 'decoraft/server';
 import { randomBytes, randomInt } from 'node:crypto';
@@ -12,6 +14,7 @@ import { writeFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { freePeers, type NodeProcess, until } from '../../test/support/node-process.js';
 import { rounded } from '../support/rounded.js';
+import { JournalClient } from './generated/journal.client.js';
 import { NoteClient } from './generated/note.client.js';
 import { callEach, probe, Rig, summarize } from './rig.js';
 
@@ -20,11 +23,20 @@ const COMMANDS = 60_000;
 /** Each waits for its reply, and then for a random pause: together at most 400 commands per second. */
 const [USERS, MAX_PAUSE_MS] = [200, 1_000];
 const RESTARTS = 8;
+const LOAD = { callers: 64, journals: 1_000, periods: 8, periodMs: 10_000 };
 
-const isCluster = process.argv[2] !== 'growth';
-const total = Number(process.argv[3] ?? (isCluster ? 1_000_000 : 10_000_000));
-if (isCluster) process.env['DECORAFT_SECRET'] = createSecret();
-await using rig = await Rig.start(['--max-old-space-size=256'], isCluster ? ['a', 'b', 'c'] : ['a']);
+const MODES = {
+  cluster: { run: runCluster, entities: 1_000_000 },
+  growth: { run: runGrowth, entities: 10_000_000 },
+  load: { run: runLoad, entities: 300_000 },
+};
+
+const mode = (process.argv[2] ?? 'cluster') as keyof typeof MODES;
+const total = Number(process.argv[3] ?? MODES[mode].entities);
+if (mode === 'cluster') process.env['DECORAFT_SECRET'] = createSecret();
+const ids = mode === 'cluster' ? ['a', 'b', 'c'] : ['a'];
+const settings = mode === 'load' ? { cacheBytes: (total * 1_000) / 10 } : {};
+await using rig = await Rig.start(['--max-old-space-size=256'], ids, { settings });
 const notes = NoteClient.entities(rig.cluster, 'notes');
 
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
@@ -139,4 +151,20 @@ async function runGrowth(): Promise<void> {
   }
 }
 
-await (isCluster ? runCluster() : runGrowth());
+async function runLoad(): Promise<void> {
+  const journals = JournalClient.entities(rig.cluster, 'journals');
+  const append = () => journals.get(`journal-${randomInt(LOAD.journals)}`).append('text'.repeat(25), 5);
+  const write = () => (randomInt(4) === 0 ? append() : viewAny(total));
+  show('fill', { ms: await measureMs(() => fill(0, total, 1_000)) });
+  for (let period = 1; period <= LOAD.periods; period++) {
+    const ended = AbortSignal.timeout(LOAD.periodMs);
+    const callers = Array.from({ length: LOAD.callers }, () => probe(write, ended, () => 0));
+    const samples = (await Promise.all(callers)).flat();
+    const { failed, seconds, slowestMs } = summarize(samples);
+    const { heapMB, residentMB, snapshotIndex } = (await rig.getStatuses())[0]!;
+    const perSecond = samples.length / seconds;
+    show(`period ${period}`, { perSecond, failed, slowestMs, heapMB, residentMB, snapshotIndex });
+  }
+}
+
+await MODES[mode].run();
