@@ -54,11 +54,12 @@ export interface RowDatabase {
   /** Resolves when a refused {@link write} should be retried. */
   backOff(): Promise<void>;
   /**
-   * Write nothing until it settles. Also rejects with `DiskFull` and `Overloaded`. Absent without a disk.
+   * Write nothing until it calls `onCaptured` or settles. Also rejects with `DiskFull` and `Overloaded`.
+   * Absent without a disk.
    *
    * @param bytes The size of all rows. If it has shrunk, the engine compacts its files.
    */
-  checkpoint?(bytes: number): Promise<RowCheckpoint>;
+  checkpoint?(bytes: number, onCaptured: () => void): Promise<RowCheckpoint>;
   /**
    * Moves the rows to new files, which have no trace of rows that were deleted before the call. Reads and
    * writes continue meanwhile. Also rejects with `DiskFull`, `Overloaded` and `Cancelled`. Absent if nothing

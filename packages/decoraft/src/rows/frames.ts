@@ -5,7 +5,6 @@ import {
   ByteWriter,
   concatBytes,
   DecoraftError,
-  keyToBytes,
   NO_BYTES,
   type Row,
   type RowDatabase,
@@ -18,7 +17,7 @@ const CHUNK_BYTES = 2 ** 16;
 export function* writeFrames(rows: Iterable<Row>): Iterable<Uint8Array> {
   let writer = new ByteWriter();
   for (const [key, value] of rows) {
-    writer.u16(key.length).u32(value.length).raw(keyToBytes(key)).raw(value);
+    writer.u16(key.length).u32(value.length).latin1(key).raw(value);
     if (writer.length < CHUNK_BYTES) continue;
     yield writer.finish();
     writer = new ByteWriter(2 * CHUNK_BYTES);

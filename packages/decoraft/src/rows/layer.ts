@@ -1,4 +1,4 @@
-import type { Deferred, Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
+import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
 import { createSortedMap, scanMap, type SortedMap } from './memory-database.js';
 import type { RowDigest, RowTotals } from './totals.js';
 
@@ -32,8 +32,10 @@ export class Layer {
   /** Covers all rows after these changes, without the deferred rows of this layer and earlier ones. */
   readonly totals: RowTotals;
   readonly deferred = new Map<RowKey, DeferredRow>();
-  /** Set while a view needs the database without the changes of later layers. */
-  hold: Deferred<void> | undefined;
+  /** Whether a view needs the database without the changes of later layers. */
+  isHeld = false;
+  /** While that view saves its deferred rows, the part of them that is left. Otherwise 0. */
+  unsavedShare = 0;
   bytes = 0;
   /** A deleted row is `null`. */
   readonly #changes = new Map<RowKey, Uint8Array | null>();

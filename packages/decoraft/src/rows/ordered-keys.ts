@@ -8,7 +8,6 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex } from '@noble/hashes/utils.js';
 import {
-  bytesToKey,
   DecoraftError,
   type KeyPart,
   type KeyRange,
@@ -16,7 +15,7 @@ import {
   type RowKey,
   type RowRange,
 } from '../base/index.js';
-import { decodeText, encodeText, toPrefixRange } from './keys.js';
+import { decodeText, decodeUint32, encodeText, encodeUint32, toPrefixRange } from './keys.js';
 
 /** The limit of the key of a table, and of each string in the key of an index. */
 const MAX_KEY_BYTES = 400;
@@ -42,8 +41,8 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 /** The keys of tables are stored exactly. The keys of indexes may have shortened strings. */
 export type KeyKind = 'table' | 'index';
 
-const numberBytes = new Uint8Array(8);
-const numberView = new DataView(numberBytes.buffer);
+const SIGN_BIT = 1 << 31;
+const numberView = new DataView(new ArrayBuffer(8));
 
 /**
  * @param place Names the table or index in errors.
@@ -228,23 +227,21 @@ function decodeString(encoded: RowKey): string {
   return decodeString(start.replace(INCOMPLETE_END, ''));
 }
 
+/** Floating-point numbers sort like their bytes with the sign inverted, and all bits of a negative one. */
 function encodeNumber(number: number): RowKey {
   // The addition turns -0 into 0.
   numberView.setFloat64(0, number + 0);
-  flipNumber(number < 0);
-  return bytesToKey(numberBytes);
+  const mask = number < 0 ? ~0 : 0;
+  return (
+    encodeUint32(numberView.getInt32(0) ^ (mask | SIGN_BIT)) + encodeUint32(numberView.getInt32(4) ^ mask)
+  );
 }
 
 function decodeNumber(encoded: RowKey): number {
-  for (let at = 0; at < 8; at++) numberBytes[at] = encoded.charCodeAt(at);
-  flipNumber(encoded.charCodeAt(0) < 0x80);
+  const mask = encoded.charCodeAt(0) < 0x80 ? ~0 : 0;
+  numberView.setInt32(0, decodeUint32(encoded) ^ (mask | SIGN_BIT));
+  numberView.setInt32(4, decodeUint32(encoded.slice(4)) ^ mask);
   return numberView.getFloat64(0);
-}
-
-/** Floating-point numbers sort like their bytes with the sign inverted, and all bits of a negative one. */
-function flipNumber(isNegative: boolean): void {
-  if (isNegative) for (let at = 0; at < 8; at++) numberBytes[at]! ^= 0xff;
-  else numberBytes[0]! ^= 0x80;
 }
 
 function refuse(place: string, problem: string): never {

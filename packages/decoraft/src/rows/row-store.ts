@@ -1,6 +1,7 @@
 import {
   createDeferred,
   DecoraftError,
+  type Deferred,
   NO_BYTES,
   rethrowFault,
   type Row,
@@ -27,6 +28,8 @@ export class RowStore {
   readonly #database: RowDatabase;
   /** The oldest first. Each but the last belongs to an open view. */
   readonly #layers: Layer[];
+  /** Set while a writer waits for a view. */
+  #progress: Deferred<void> | undefined;
   #isClosed = false;
 
   constructor(database: RowDatabase, budget: CacheBudget, totals = new RowTotals()) {
@@ -44,8 +47,14 @@ export class RowStore {
     return this.#database.checkpoint !== undefined;
   }
 
+  /**
+   * A view may need seconds to save its deferred rows. Meanwhile the limit rises with its progress, so that commands
+   * wait briefly many times, instead of once for all the rest. Half of the buffer remains for the time of the flush.
+   */
   get isFull(): boolean {
-    return this.#layers.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BUFFERED_BYTES;
+    const { unsavedShare } = this.#findOldest();
+    const usableShare = unsavedShare > 0 ? 0.5 - 0.4 * unsavedShare : 1;
+    return this.#layers.reduce((sum, { bytes }) => sum + bytes, 0) > usableShare * MAX_BUFFERED_BYTES;
   }
 
   get #top(): Layer {
@@ -113,7 +122,7 @@ export class RowStore {
   /** Returns the top layer, held, and begins a new one. */
   freeze(): Layer {
     const frozen = this.#top;
-    frozen.hold = createDeferred();
+    frozen.isHeld = true;
     this.#layers.push(new Layer(frozen.totals.copy()));
     return frozen;
   }
@@ -129,11 +138,19 @@ export class RowStore {
     return this.#layers.slice(0, this.#layers.indexOf(last) + 1);
   }
 
-  /** Writes a batch of the oldest changes, or else waits until that may be possible. */
+  /** Writes a batch of the oldest changes, or else waits until that may be possible. Some must be buffered. */
   async drainSome(): Promise<void> {
     const oldest = this.#findOldest();
-    if (oldest.bytes === 0) await oldest.hold?.promise;
-    else if (!this.use((database) => oldest.writeSome(database))) await this.#database.backOff();
+    if (oldest.bytes === 0) {
+      this.#progress ??= createDeferred();
+      await this.#progress.promise;
+    } else if (!this.use((database) => oldest.writeSome(database))) await this.#database.backOff();
+  }
+
+  /** Must be called when a view has saved deferred rows, or has released its layer. */
+  noteProgress(): void {
+    this.#progress?.resolve();
+    this.#progress = undefined;
   }
 
   /** @throws DecoraftError `Unavailable` after a {@link failure}, so that clients continue on another node. */
@@ -172,7 +189,7 @@ export class RowStore {
 
   /** Returns the layer that is written next, or that keeps the later ones from being written. */
   #findOldest(): Layer {
-    return this.#layers.find(({ bytes, hold }) => bytes > 0 || hold) ?? this.#top;
+    return this.#layers.find(({ bytes, isHeld }) => bytes > 0 || isHeld) ?? this.#top;
   }
 
   /** Returns the share of the new value in the totals. */

@@ -27,17 +27,23 @@ export class RowView {
 
   /** Encodes the deferred rows. Yields after every few milliseconds of work. */
   *saveDeferred(): Iterable<void> {
+    const total = this.#countDeferred();
     for (let layer = this.#findDeferring(); layer; layer = this.#findDeferring()) {
       let bytes = 0;
       for (const row of layer.deferred.values()) if ((bytes += row.save()) >= BATCH_BYTES) break;
+      this.#layer.unsavedShare = this.#countDeferred() / total;
+      this.#store.noteProgress();
       yield;
     }
+    // Commands may have saved the last rows.
+    this.#layer.unsavedShare = 0;
+    this.#store.noteProgress();
   }
 
   /** Yields the rows, unless the view is released. Must follow {@link saveDeferred}. */
   *frames(): Iterable<Uint8Array> {
     if (this.totals.bytes === 0) return;
-    for (let { from } = ALL_ROWS; this.#layer.hold;) {
+    for (let { from } = ALL_ROWS; this.#layer.isHeld;) {
       const rows = this.#store.list({ ...ALL_ROWS, from }, Infinity, BATCH_BYTES, this.#layer);
       if (rows.length === 0) return;
       from = `${rows.at(-1)![0]}\0`;
@@ -68,8 +74,8 @@ export class RowView {
 
   /** Keeps only the {@link totals}. */
   release(): void {
-    this.#layer.hold?.resolve();
-    this.#layer.hold = undefined;
+    this.#layer.isHeld = false;
+    this.#store.noteProgress();
   }
 
   close(): void {
@@ -91,14 +97,19 @@ export class RowView {
     layer.set(TOTALS_KEY, totals.encode());
     await this.drain(pause);
     this.#assertHeld();
-    return store.use((database) => database.checkpoint!(totals.bytes)).finally(() => this.release());
+    const release = (): void => this.release();
+    return store.use((database) => database.checkpoint!(totals.bytes, release)).finally(release);
   }
 
   #findDeferring(): Layer | undefined {
     return this.#store.getLayers(this.#layer).find(({ deferred }) => deferred.size > 0);
   }
 
+  #countDeferred(): number {
+    return this.#store.getLayers(this.#layer).reduce((sum, { deferred }) => sum + deferred.size, 0);
+  }
+
   #assertHeld(): void {
-    if (!this.#layer.hold) throw new DecoraftError('Cancelled', 'the view of the rows was closed');
+    if (!this.#layer.isHeld) throw new DecoraftError('Cancelled', 'the view of the rows was closed');
   }
 }

@@ -4,7 +4,6 @@ import {
   ByteWriter,
   DecoraftError,
   Hasher128,
-  keyToBytes,
   NO_BYTES,
   type RowKey,
 } from '../base/index.js';
@@ -78,13 +77,17 @@ export class RowTotals {
   encode(): Uint8Array {
     const writer = new ByteWriter();
     for (const machine of [...this.#sums.keys()].toSorted((one, other) => one - other))
-      writer.raw(this.#encodeSum(machine));
+      writer.raw(this.encodeMachine(machine));
     return writer.finish();
   }
 
   /** Returns the bytes that stand for its rows in the hash of a machine. */
   encodeMachine(machine: number): Uint8Array {
-    return this.#encodeSum(machine >>> 0);
+    const sum = this.#sums.get(machine >>> 0);
+    if (!sum) return NO_BYTES;
+    const writer = new ByteWriter().latin1(encodeUint32(machine)).u53(sum.bytes);
+    for (const word of sum.words) writer.u32(word >>> 0);
+    return writer.finish();
   }
 
   copy(): RowTotals {
@@ -99,13 +102,5 @@ export class RowTotals {
       'Corrupted',
       `the rows of the snapshot have ${found}; use another node or backup`,
     );
-  }
-
-  #encodeSum(machine: number): Uint8Array {
-    const sum = this.#sums.get(machine);
-    if (!sum) return NO_BYTES;
-    const writer = new ByteWriter().raw(keyToBytes(encodeUint32(machine))).u53(sum.bytes);
-    for (const word of sum.words) writer.u32(word >>> 0);
-    return writer.finish();
   }
 }

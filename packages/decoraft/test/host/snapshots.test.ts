@@ -125,10 +125,24 @@ describe('a snapshot is due', () => {
   ])('with %i bytes in the heap after %i ms of applying, whatever the rows', async (snapshotBytes, ms) => {
     const snapshots = snapshotsWith({}, { snapshotBytes, rowBytes: 1e10 });
     await apply(snapshots, 1);
+    clock.advance(10_000);
     snapshots.applied(0, 0, ms - 1);
     expect(snapshots.isTaking).toBe(false);
     snapshots.applied(0, 0, 1);
     expect(snapshots.isTaking).toBe(true);
+  });
+
+  it('by the time of applying only every 10 s, even if no further entry follows', async () => {
+    const snapshots = snapshotsWith({}, { isLeader: false });
+    for (const index of [1, 2]) {
+      await apply(snapshots, 1);
+      clock.advance(9_999);
+      snapshots.applied(0, 0, 9_000);
+      expect(snapshots.isTaking).toBe(false);
+      clock.advance(1);
+      snapshots.maybeTakeDelayed();
+      expect(await snapshots.whenIdle()).toBe(index);
+    }
   });
 
   it('after snapshotEntries', async () => {

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter, concatBytes, seededRandom } from '../../src/base/index.js';
 import { type DeferredRow, GroupRows, type MachineRows, MemoryDatabase } from '../../src/rows/index.js';
@@ -127,6 +128,24 @@ it('rows wait in memory while the disk is full, up to a limit', async () => {
   await group.drain();
   expect(group.isFull).toBe(false);
   expect(rows.list(EVERYTHING, Infinity)).toHaveLength(20);
+});
+
+it('while a view saves its deferred rows, a writer never waits for more than a part of them', async () => {
+  const group = new GroupRows();
+  const rows = group.forMachine(7);
+  for (let at = 0; at < 100; at++)
+    rows.defer(`deferred ${at}`, { stored: undefined, encodeRow: () => new Uint8Array(2 ** 17) });
+  const stepsWithWrites = new Set<number>();
+  let step = 0;
+  const view = group.openView();
+  const saving = view.drain(() => setImmediate().then(() => void step++)).finally(() => view.close());
+  for (let at = 0; at < 300; at++) {
+    await group.drain();
+    rows.set(`row ${at}`, new Uint8Array(2 ** 16));
+    stepsWithWrites.add(step);
+  }
+  await saving;
+  expect(stepsWithWrites.size).toBeGreaterThan(80);
 });
 
 it('a scan skips the ranges that are known to be empty, until a row is set there', () => {

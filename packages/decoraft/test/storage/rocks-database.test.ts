@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { nodeDisk, RowDirectory } from '../../src/storage/index.js';
 import { createDirectory } from '../rows/support.js';
@@ -50,12 +51,35 @@ it(
     expect(pauses).toBeGreaterThan(1);
     const rows = Array.from(database.scan({ from: 'a', to: 'z' }), ([key, value]) => `${key}=${value[0]}`);
     expect(rows.toSorted()).toEqual(Array.from(model, ([key, value]) => `${key}=${value}`).toSorted());
-    const checkpoint = await database.checkpoint!(1);
+    const checkpoint = await database.checkpoint!(1, () => {});
     directory.begunMs = Infinity;
     (await directory.open(checkpoint, 'copy'))!.close();
     expect(directory.begunMs).toBe(123);
   },
 );
+
+it('values of any size outlast later reads, and a checkpoint lacks the writes after its capture', async () => {
+  const logger = { log: vi.fn<() => void>() };
+  const directory = new RowDirectory({ disk: nodeDisk, directory: await createDirectory(), logger });
+  const database = (await directory.loadEngine())();
+  const rows = [0, 1, 5_000, 65_536, 70_000].map(
+    (size, at) => [`k${at}`, new Uint8Array(size).fill(at)] as const,
+  );
+  database.write(rows);
+  const checkpoint = await database.checkpoint!(1, () => database.write([['later', Uint8Array.of(1)]]));
+  const saved = (await directory.open(checkpoint, 'read'))!;
+  onTestFinished(async () => {
+    saved.close();
+    database.close();
+    await directory.close();
+  });
+  expect(database.get('later')).toEqual(Uint8Array.of(1));
+  deepStrictEqual([...saved.scan({ from: 'a', to: 'z' })], rows);
+  deepStrictEqual(
+    rows.map(([key]) => [key, saved.get(key)]),
+    rows,
+  );
+});
 
 it.each([400, 2_500, 3_600])('a scan of keys with %d bytes obeys bounds of any length', async (length) => {
   const logger = { log: vi.fn<() => void>() };

@@ -69,11 +69,18 @@ export const STORAGE: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'rows: commands wait until a view has saved all deferred rows',
+    test: 'packages/decoraft/test/rows/row-store.test.ts',
+    file: 'packages/decoraft/src/rows/row-store.ts',
+    find: 'unsavedShare > 0 ?',
+    replace: 'unsavedShare > 1 ?',
+  },
+  {
     name: 'rows: a checkpoint includes later writes',
     test: 'packages/decoraft/test/rows/row-store.test.ts',
     file: 'packages/decoraft/src/rows/row-store.ts',
-    find: 'bytes > 0 || hold)',
-    replace: 'bytes > 0 || (hold && false))',
+    find: 'bytes > 0 || isHeld)',
+    replace: 'bytes > 0 || (isHeld && false))',
   },
   {
     name: 'rows: a view misses a deferred row that changes',

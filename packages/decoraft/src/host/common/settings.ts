@@ -114,7 +114,8 @@ export interface HostSettings extends NodeSettings {
   readonly maxLeaderlessMs: number;
   /**
    * Milliseconds spent applying entries after which a node takes a snapshot, which bounds the replay of a restart.
-   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that.
+   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that. Such a snapshot
+   * follows the previous one after 10 s at the earliest.
    */
   readonly snapshotApplyMs: number;
   /**

@@ -101,6 +101,13 @@ export class ApplyLoop {
     this.#options = options;
   }
 
+  /** Whether the state is valid, and no entry or snapshot is queued or in progress. */
+  get isIdle(): boolean {
+    return (
+      !this.#isBusy && !this.#isStopped && this.#queue.length === 0 && !this.#options.verification.hasDiverged
+    );
+  }
+
   apply(entries: readonly Entry[]): void {
     if (entries.length > 0) {
       this.#options.containment.read(entries);

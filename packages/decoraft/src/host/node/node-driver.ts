@@ -140,6 +140,7 @@ export class NodeDriver {
     this.#parts.verification.tick();
     this.#parts.checker.tick();
     this.#parts.fetcher.tick();
+    if (applyLoop.isIdle) scheduler.maybeTakeDelayed();
     // A quiescent core ignores ticks, but pending reads still need them.
     if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();
     // No election starts within the first ticks, so a turn is not spent on waiting for them.

@@ -1,3 +1,4 @@
+import type { Clock } from '../../base/index.js';
 import type { LogStore } from '../../raft/index.js';
 import type { GroupState } from '../common/group-state.js';
 import { getIntervalFactor, type HostSettings } from '../common/settings.js';
@@ -8,11 +9,17 @@ import type { DivergenceChecker } from './divergence.js';
 const MARKS_PER_SNAPSHOT = 64;
 /** Ten times the time that a snapshot takes to encode a byte. */
 const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
+/**
+ * The time spent applying makes a snapshot due at most this often, because each causes a flush and compactions of the
+ * rows. A higher `snapshotApplyMs` would instead let every group of a node collect that much to replay.
+ */
+const MIN_INTERVAL_MS = 10_000;
 
 /** Above this size, a state takes long enough to encode or send that the node avoids doing so twice. */
 export const LARGE_BYTES = 8 * 2 ** 20;
 
 export interface ReplayCostOptions {
+  readonly clock: Clock;
   readonly log: LogStore;
   readonly settings: HostSettings;
   readonly group: Pick<GroupState, 'appliedIndex' | 'encodedRowBytes' | 'snapshotBytes'>;
@@ -31,9 +38,12 @@ export class ReplayCost {
   #commandsPerEntry = 1;
   /** The time spent applying entries since the latest snapshot began. */
   #applyMs = 0;
+  /** The monotonic time at which that snapshot began, or else the group started. */
+  #beganMs: number;
 
   constructor(options: ReplayCostOptions) {
     this.#options = options;
+    this.#beganMs = options.clock.monotonicMs();
     this.bytes = new AppliedBytes(Math.ceil(options.settings.snapshotBytes / MARKS_PER_SNAPSHOT));
   }
 
@@ -51,11 +61,16 @@ export class ReplayCost {
     this.#coveredCommands = this.#batchedCommands;
     this.#batchedCommands = 0;
     this.#applyMs = 0;
+    this.#beganMs = this.#options.clock.monotonicMs();
   }
 
   snapshotEnded(outcome: 'failed' | 'saved'): void {
     if (outcome === 'failed') this.#batchedCommands += this.#coveredCommands;
     this.#coveredCommands = 0;
+  }
+
+  get isSlowToReplay(): boolean {
+    return this.#applyMs >= this.#options.settings.snapshotApplyMs;
   }
 
   /** The average between the last two snapshots. */
@@ -74,16 +89,17 @@ export class ReplayCost {
    * grows with the state, so that the cost of snapshots per command is constant (thesis §5.1.2).
    */
   getProgress(index: number): number {
-    const { checker, group, settings } = this.#options;
+    const { checker, clock, group, settings } = this.#options;
     // The leader's snapshot starts a comparison of the replicas, whose reports are entries. They do not count:
     // otherwise each snapshot could make the next one due.
     const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
     if (commands === 0) return 0;
     const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
+    const maxApplyMs = Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes);
     return Math.max(
       commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
       this.bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),
-      this.#applyMs / Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
+      Math.min(this.#applyMs / maxApplyMs, (clock.monotonicMs() - this.#beganMs) / MIN_INTERVAL_MS),
     );
   }
 }

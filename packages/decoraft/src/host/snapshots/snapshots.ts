@@ -173,6 +173,11 @@ export class SnapshotScheduler {
     this.#maybeTake();
   }
 
+  /** Must be called at each tick while the apply loop is idle: a snapshot may become due after the last entry. */
+  maybeTakeDelayed(): void {
+    if (this.#cost.isSlowToReplay) this.#maybeTake();
+  }
+
   #start(view?: GroupStateView, turn?: Promise<void>): Promise<number> {
     this.#taking ??= this.#take(view, turn)
       .catch((error: unknown) => {

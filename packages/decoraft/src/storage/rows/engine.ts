@@ -47,6 +47,8 @@ const OPTIONS = {
     writeKey: (key: string, target: Buffer, start: number) => start + target.write(key, start, 'latin1'),
     readKey: (source: Buffer, start: number, end: number) => source.toString('latin1', start, end),
   },
+  // Without a decoder, a scan allocates a native buffer for each row, and takes three times as long.
+  decoder: { decode: copyValue },
   infoLogLevel: 3,
   maxLogFileSize: 2 ** 20,
   maxWriteBufferNumber: 4,
@@ -147,6 +149,15 @@ export function fitBounds({ from, isReversed, to }: RowRange): {
   return { start, end: isReversed ? from.slice(0, endBytes) : fitTo(endBytes) };
 }
 
+/** @param shared The engine overwrites it at its next read. `end` is absent if the value fills it. */
+function copyValue(shared: Buffer & { readonly end?: number }): Uint8Array {
+  // Not into a slab of `ByteWriter`: each buffered write would keep the reads around it in memory.
+  const copy = Buffer.allocUnsafe(shared.end ?? shared.length);
+  shared.copy(copy);
+  // A Buffer behaves differently, and no replica may notice where a row was.
+  return new Uint8Array(copy.buffer, copy.byteOffset, copy.length);
+}
+
 function getOptions(): RocksDatabaseOptions {
   const share = Math.floor(getDescriptorLimit() / 8);
   return share < DEFAULT_OPEN_FILES ? { ...OPTIONS, maxOpenFiles: share } : OPTIONS;
@@ -165,7 +176,7 @@ parentPort.postMessage('open');`;
  */
 export async function createOnThread(path: string, open: () => void): Promise<void> {
   const workerData = {
-    options: { ...getOptions(), keyEncoder: undefined },
+    options: { ...getOptions(), decoder: undefined, keyEncoder: undefined },
     path: toEnginePath(path),
     importer: findCallerFile(),
   };

@@ -21,7 +21,6 @@ import {
 import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptors/index.js';
 import { getRangeAfter } from '../../rows/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
-import { copyRows } from './copy-rows.js';
 import { createOnThread, ENGINE_DESCRIPTORS, fitBounds, type OpenEngine, toEnginePath } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
@@ -50,12 +49,9 @@ const compactions = new Semaphore(1);
 /** Each rewrite needs disk space, write buffers and a share of the event loop. */
 const rewrites = new Semaphore(1);
 
-/** The engine overwrites it at its next read. `end` is absent if the value fills it. */
-type SharedBuffer = Buffer & { readonly end?: number };
-
 interface EngineRow {
   readonly key: RowKey;
-  readonly value?: Buffer;
+  readonly value?: Uint8Array;
 }
 
 /** Rows in RocksDB. An empty database has no files until its first write. */
@@ -114,9 +110,7 @@ export class RocksRows implements RowDatabase {
 
   get(key: RowKey): Uint8Array | undefined {
     try {
-      const value = this.#database?.getBinaryFastSync(key) as SharedBuffer | undefined;
-      // Not into a slab of `ByteWriter`: each buffered write would keep the reads around it in memory.
-      return value && toBytes(Buffer.from(value.subarray(0, value.end)));
+      return this.#database?.getSync(key) as Uint8Array | undefined;
     } catch (thrown) {
       if (this.#isLive && releaseSpare(thrown)) return this.get(key);
       throw this.#explainRead(thrown);
@@ -175,13 +169,14 @@ export class RocksRows implements RowDatabase {
     return sleep(systemClock, BACKOFF_MS);
   }
 
-  checkpoint(bytes: number): Promise<RowCheckpoint> {
+  checkpoint(bytes: number, onCaptured: () => void): Promise<RowCheckpoint> {
     const database = this.#database!;
     const earlier = this.#checkpointing;
     const creating = this.#directory.createCheckpoint(async (path) => {
       try {
         await earlier;
         await checkpoints.run(() => createCheckpoint(database, path));
+        onCaptured();
         const files = await this.#measure(path);
         this.#compactIfShrunk(database, bytes);
         return files;
@@ -305,7 +300,8 @@ export class RocksRows implements RowDatabase {
       mkdirSync(path, { mode: 0o700 });
       const copy = this.#open(path);
       unused = copy;
-      await copyRows(stopped, copy, this.#closing.signal);
+      writeBegunTime(copy, readBegunTime(stopped));
+      await new RowRewrite(stopped, copy).run(() => sleep(systemClock, 1).then(() => this.#assertOpen()));
       unused = stopped;
       this.#switchTo(copy, folder);
     } catch (thrown) {
@@ -330,7 +326,7 @@ export class RocksRows implements RowDatabase {
       if (reverse ? key >= to : key < from) continue;
       if (reverse ? key < from : key >= to) break;
       noteStep(reverse ? `${key}\0` : key);
-      yield [key, value ? toBytes(value) : NO_BYTES];
+      yield [key, value ?? NO_BYTES];
       bound = reverse ? key : `${key}\0`;
       sinceMs = performance.now();
     }
@@ -483,10 +479,6 @@ function tryDestroy(database: RocksDatabase | undefined): void {
     // Its folder is deleted in any case.
   }
 }
-
-/** A Buffer behaves differently, and no replica may notice where a row was. */
-const toBytes = ({ buffer, byteOffset, length }: Buffer): Uint8Array =>
-  new Uint8Array(buffer, byteOffset, length);
 
 /** Fails while the engine recovers by itself, which it tries every five seconds. */
 function tryResume(database: RocksDatabase): boolean {

@@ -71,7 +71,7 @@ export class RowRewrite {
   #copySlice(): RowKey {
     const endMs = performance.now() + SLICE_MS;
     const rows = this.#from.getRange({ start: this.#nextKey, end: BEGUN_KEY });
-    for (const { key, value } of rows as Iterable<{ key: RowKey; value: Buffer }>) {
+    for (const { key, value } of rows as Iterable<{ key: RowKey; value: Uint8Array }>) {
       this.#to.putSync(key, value);
       if (performance.now() > endMs || this.isStalled) return `${key}\0`;
     }
