@@ -20,13 +20,13 @@ const listKeys = (range) => Array.from(rows.scan(range), ([key]) => key);
 const keys = ['\0', 'a', 'b', 'c', 'd', '\xff\xff'];
 for (const key of keys) {
   assert.ok(rows.write([[key, new Uint8Array(5_000)]]));
-  await rows.checkpoint(1);
+  await rows.checkpoint(1, () => {});
 }
 leak();
 assert.equal(rows.get('\0').length, 5_000);
 assert.deepEqual(listKeys({ from: 'a', to: 'c' }), ['a', 'b']);
 assert.deepEqual(listKeys({ from: 'c', to: 'e', isReversed: true }), ['d', 'c']);
-await assert.rejects(rows.checkpoint(1), { code: 'Overloaded' });
+await assert.rejects(rows.checkpoint(1, () => {}), { code: 'Overloaded' });
 free();
 
 for (let index = 1; index <= 3; index++)
@@ -44,7 +44,7 @@ for (;;) {
 free();
 while (!rows.write([[`large-${keys.length}`, undefined]])) await rows.backOff();
 assert.deepEqual(listKeys({ from: '\0', to: '\xff\xff\xff' }), keys.toSorted());
-const { files, folder } = await rows.checkpoint(1);
+const { files, folder } = await rows.checkpoint(1, () => {});
 for (const { checksum, name } of files)
   assert.equal(crc32(readFileSync(join(directory, 'rows', folder, name))), checksum, name);
 rows.close();
