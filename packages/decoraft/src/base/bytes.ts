@@ -194,6 +194,10 @@ export class MalformedBytes extends DecoraftError {
   }
 }
 
+const RECENT_NAMES = 1_024;
+/** The results of {@link ByteReader.name}, by a hash of their bytes. */
+const recentNames = Array.from({ length: RECENT_NAMES }, () => '');
+
 /**
  * Reads the output of {@link ByteWriter}. Checks every declared length before it reads. Throws
  * {@link MalformedBytes}.
@@ -265,16 +269,41 @@ export class ByteReader {
   }
 
   text(): string {
-    const at = this.#at;
-    const length = this.u32();
+    return this.rawText(this.u32());
+  }
+
+  /** Reads `length` bytes of UTF-8. */
+  rawText(length: number): string {
     const start = this.#at;
     if ((this.#at += length) > this.#bytes.length) this.#throwTooShort(start);
     const ascii = length <= MAX_LOOP_READ_LENGTH ? this.#tryAscii(start, this.#at) : undefined;
     try {
       return ascii ?? decoder.decode(this.#bytes.subarray(start, this.#at));
     } catch (cause) {
-      throw new MalformedBytes(`text at byte ${at} is not UTF-8`, { cause });
+      throw new MalformedBytes(`text at byte ${start} is not UTF-8`, { cause });
     }
+  }
+
+  /**
+   * Like {@link rawText}, for the name of a property. Names repeat, and the engine must search its own table for each
+   * new string that is used as a key.
+   */
+  name(length: number): string {
+    const bytes = this.#bytes;
+    const start = this.#at;
+    let slot = length;
+    for (let at = 0; at < length; at++) slot = (31 * slot + bytes[start + at]!) & (RECENT_NAMES - 1);
+    const recent = recentNames[slot]!;
+    let isEqual = recent.length === length;
+    for (let at = 0; isEqual && at < length; at++) isEqual = recent.charCodeAt(at) === bytes[start + at];
+    if (isEqual) {
+      this.#at += length;
+      return recent;
+    }
+    const name = this.rawText(length);
+    // Only in ASCII do the characters equal the bytes.
+    if (name.length === length) recentNames[slot] = name;
+    return name;
   }
 
   /** Returns all remaining bytes as a view of the input. */

@@ -88,6 +88,7 @@ export function getBytes(value: object): Uint8Array {
  */
 export function hasDataPrototype(value: object): boolean {
   const prototype = Reflect.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === Array.prototype) return false;
   if (prototype === null || Object.hasOwn(prototype, Symbol.toStringTag)) return false;
   return typeof Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value !== 'function';
 }

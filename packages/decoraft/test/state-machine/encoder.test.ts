@@ -1,9 +1,13 @@
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import { concatBytes, DecoraftError, hash128 } from '../../src/base/index.js';
 import { decodeState } from '../../src/state-machine/fields/decoder.js';
-import { encodeState, StateEncoder } from '../../src/state-machine/fields/encoder.js';
+import { encodeRowValue, encodeState, StateEncoder } from '../../src/state-machine/fields/encoder.js';
+import { assertCopiesAlike } from '../../src/state-machine/fields/initial-state.js';
+import { copyState } from '../../src/state-machine/fields/intake.js';
+import { findReachable, getKind } from '../../src/state-machine/fields/object-graph.js';
 import { graph, isSameGraph } from './graphs.js';
 
 const encode = (state: unknown): Uint8Array => encodeState(state, 'things');
@@ -52,8 +56,10 @@ describe('a state can be decoded from its bytes', () => {
 
   it('with strings of every length and any last character', () => {
     const ends = ['x', 'é', '€', '😀', '\ud83d', '\udc00', '\uFEFF', '\0'];
-    const texts = Array.from({ length: 70 }, (_, at) => ends.map((end) => 'x'.repeat(at) + end)).flat();
+    const texts = Array.from({ length: 140 }, (_, at) => ends.map((end) => 'x'.repeat(at) + end)).flat();
     expect(copy(texts)).toEqual(texts);
+    const object = Object.fromEntries(texts.map((text) => [text, 0]));
+    expect(copy([object, { ...object }]).map(Object.keys)).toEqual([texts, texts]);
   });
 
   it('without sharing memory with the input', () => {
@@ -186,6 +192,12 @@ describe('a value that is not data is rejected with its path', () => {
     ['a promise', { later: Promise.resolve() }, 'things.later holds an instance of Promise'],
     ['an error', { last: new Error('x') }, 'things.last holds an instance of Error'],
     ['a subclass of Map', new (class Index extends Map {})(), 'things holds an instance of Index'],
+    ['a key that needs quotes', { 'a b': Symbol('x') }, 'things["a b"] holds a symbol'],
+  ])('%s', (_, state, message) => {
+    expect(() => encode(state)).toThrow(message);
+  });
+
+  it.each<[string, unknown, string]>([
     [
       'a map with properties',
       { map: Object.assign(new Map(), { x: 1 }) },
@@ -220,9 +232,39 @@ describe('a value that is not data is rejected with its path', () => {
       { a: new Uint8Array(new SharedArrayBuffer(1)) },
       'things.a holds shared or resizable memory',
     ],
-    ['a key that needs quotes', { 'a b': Symbol('x') }, 'things["a b"] holds a symbol'],
-  ])('%s', (_, state, message) => {
-    expect(() => encode(state)).toThrow(message);
+    ['a subclass of Array', [new (class List extends Array {})()], 'things[0] holds an instance of List'],
+  ])('%s in an initial state', (_, state, message) => {
+    expect(() => assertCopiesAlike(state, 'things')).toThrow(message);
+  });
+});
+
+describe('a row takes the same values as a field', () => {
+  function expectFrozenCopy(value: unknown): void {
+    const expected = copyState([value], 'things') as object;
+    for (const object of findReachable(expected)) if (getKind(object) === 'plain') Object.freeze(object);
+    expect(isSameGraph(decodeState(encodeRowValue([value], 'things')), expected)).toBe(true);
+  }
+
+  it('of every supported kind', () => fc.assert(fc.property(graph, expectFrozenCopy)));
+
+  const bytes = Buffer.from('abc');
+  it.each<[string, unknown]>([
+    ['a getter', Object.defineProperty({}, 'now', { get: () => 1, enumerable: true })],
+    ['two views of the same memory', [bytes, bytes.subarray(1)]],
+    ['a map with properties', Object.assign(new Map(), { x: 1 })],
+    ['objects of another realm', runInNewContext('({ list: [1], holes: [, 2] })')],
+  ])('such as %s', (_, value) => expectFrozenCopy(value));
+
+  it.each<[string, unknown]>([
+    ['a function under "run"', { run: () => 1 }],
+    ['an instance of Point', [new Point()]],
+    ['a symbol as a key', Object.assign([], { [Symbol('x')]: 1 })],
+    ['a bigint of more than', 1n << 9_000n],
+    ['a prototype', Object.create({ admin: true })],
+    ['an array with holes', Object.assign([], { 2_000_000: 1 })],
+  ])('and refuses %s', (fault, value) => {
+    for (const take of [copyState, encodeRowValue])
+      expect(() => take(value, 'things')).toThrow(`things cannot store ${fault}`);
   });
 });
 

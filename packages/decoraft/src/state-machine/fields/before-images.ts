@@ -8,13 +8,6 @@ export interface CollectionImage {
   readonly values: readonly unknown[] | undefined;
 }
 
-/** The contents of binary data, and where they were. */
-export interface MemoryImage {
-  readonly bytes: Uint8Array;
-  readonly buffer: ArrayBufferLike;
-  readonly byteOffset: number;
-}
-
 /**
  * Shallow copies of objects from before their first change: the copy on write of a snapshot. An object that
  * is no longer reachable takes its image along.
@@ -40,8 +33,8 @@ export class BeforeImages {
     return this.#find(collection) as CollectionImage | undefined;
   }
 
-  getMemory(value: object): MemoryImage {
-    return (this.#find(value) as MemoryImage | undefined) ?? readMemory(value);
+  getBytes(value: object): Uint8Array {
+    return (this.#find(value) as Uint8Array | undefined) ?? getBytes(value);
   }
 
   #find(value: object): object | undefined {
@@ -57,18 +50,11 @@ function createImage(value: object): object {
     }
     case 'date':
       return new Date(value as Date);
-    case 'binary': {
-      const memory = readMemory(value);
-      return { ...memory, bytes: memory.bytes.slice() } satisfies MemoryImage;
-    }
+    case 'binary':
+      return getBytes(value).slice();
     default:
       return copyProperties(value);
   }
-}
-
-function readMemory(value: object): MemoryImage {
-  const bytes = getBytes(value);
-  return { bytes, buffer: bytes.buffer, byteOffset: bytes.byteOffset };
 }
 
 function copyProperties(source: object): object {

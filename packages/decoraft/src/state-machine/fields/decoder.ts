@@ -124,6 +124,7 @@ export class StateDecoder {
 
   #value(): unknown {
     const tag = this.#reader.u8();
+    if (tag >= TAG.shortText) return readText(this.#reader, tag);
     switch (tag) {
       case TAG.undefined:
         return undefined;
@@ -133,6 +134,8 @@ export class StateDecoder {
         return false;
       case TAG.true:
         return true;
+      case TAG.integer:
+        return this.#reader.u32() | 0;
       case TAG.number:
         return this.#reader.f64();
       case TAG.bigint:
@@ -141,7 +144,7 @@ export class StateDecoder {
       case TAG.units:
         return readText(this.#reader, tag);
       case TAG.reference:
-        return this.#objects[this.#number(this.#objectCount, 'object')] ?? DISCARDED;
+        return this.#objects[checkReference(this.#reader.u32(), this.#objectCount, 'object')] ?? DISCARDED;
       case TAG.date:
         return this.#register(new Date(this.#reader.f64()));
       case TAG.secret:
@@ -218,8 +221,13 @@ export class StateDecoder {
 
   #key(): string {
     const tag = this.#reader.u8();
-    if (tag === TAG.knownKey) return this.#keys[this.#number(this.#keys.length, 'key')]!;
-    const key = readText(this.#reader, tag);
+    if (tag >= TAG.shortText) return this.#addKey(this.#reader.name(tag - TAG.shortText));
+    if (tag < TAG.shortKey && tag !== TAG.knownKey) return this.#addKey(readText(this.#reader, tag));
+    const number = tag === TAG.knownKey ? this.#reader.u32() : tag - TAG.shortKey;
+    return this.#keys[checkReference(number, this.#keys.length, 'key')]!;
+  }
+
+  #addKey(key: string): string {
     this.#keys.push(key);
     return key;
   }
@@ -244,13 +252,6 @@ export class StateDecoder {
     return this.#register(this.#isCheckOnly ? {} : new view(bytes.slice().buffer));
   }
 
-  /** Reads a reference to one of `count` objects or keys. */
-  #number(count: number, name: string): number {
-    const number = this.#reader.u32();
-    if (number >= count) throw corrupted(`reference to a missing ${name} ${number}`);
-    return number;
-  }
-
   /** Reads what precedes the properties of an irregular object. */
   #beginIrregular(object: object): void {
     const prototype = this.#value();
@@ -259,6 +260,12 @@ export class StateDecoder {
     if (typeof prototype !== 'object' || !Reflect.setPrototypeOf(object, prototype))
       throw corrupted('an object has an invalid prototype');
   }
+}
+
+/** Checks the number of one of `count` objects or keys. */
+function checkReference(number: number, count: number, name: string): number {
+  if (number >= count) throw corrupted(`reference to a missing ${name} ${number}`);
+  return number;
 }
 
 /** Validates and freezes a complete container. */

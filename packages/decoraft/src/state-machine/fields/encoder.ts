@@ -1,16 +1,18 @@
 import {
   ByteWriter,
   DecoraftError,
+  describeNonData,
+  getDataKind,
   getMemoryClass,
   hasDataPrototype,
-  isSecret,
   MEMORY_CLASSES,
   NO_BYTES,
   readSecret,
+  type Secret,
   unreachable,
   normalizeNaN,
 } from '../../base/index.js';
-import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
+import { BeforeImages, type CollectionImage, isDense } from './before-images.js';
 import {
   type Container,
   INTEGRITY,
@@ -18,49 +20,12 @@ import {
   NO_PROTOTYPE,
   pathTo,
   type PathSegment,
+  SHORT_KEYS,
   TAG,
   writeText,
 } from './format.js';
-import { type Collection, isLockedByUser } from './object-graph.js';
-
-/** The place of a typed array or buffer in a state. */
-interface BufferPlace {
-  readonly owner: Container | undefined;
-  readonly segment: PathSegment;
-}
-
-/** The range of bytes that one view shows. */
-interface Range {
-  readonly start: number;
-  readonly end: number;
-  readonly place: BufferPlace;
-}
-
-/** Tracks which bytes of which buffers the views in a state show. */
-class SharedBufferViews {
-  readonly #ranges = new Map<ArrayBufferLike, Range[]>();
-
-  note({ buffer, byteOffset: start, bytes }: MemoryImage, place: BufferPlace): void {
-    const range = { start, end: start + bytes.length, place };
-    const ranges = this.#ranges.get(buffer);
-    if (ranges) ranges.push(range);
-    else this.#ranges.set(buffer, [range]);
-  }
-
-  /** Returns a view that overlaps with another one, if any. */
-  findOverlap(): BufferPlace | undefined {
-    for (const ranges of this.#ranges.values()) {
-      if (ranges.length === 1) continue;
-      const sorted = ranges.toSorted((left, right) => left.start - right.start || left.end - right.end);
-      let end = 0;
-      for (const range of sorted) {
-        if (range.start < end && range.end > range.start) return range.place;
-        end = Math.max(end, range.end);
-      }
-    }
-    return undefined;
-  }
-}
+import { createRefusal, describeFault, describeIrregularity } from './intake.js';
+import { type Collection, isLockedByUser, type Properties } from './object-graph.js';
 
 /** Growing a Map to this size blocks the event loop for about 50 ms. Smaller Maps would need more lookups. */
 const MAX_NUMBERS_PER_MAP = 1 << 19;
@@ -118,19 +83,29 @@ const MAX_BYTES = 0xffff_ffff;
  * Equal states give equal bytes, whatever their history: objects are numbered in traversal order, and only
  * the visible bytes of a typed array are written, wherever they are in its buffer.
  *
+ * MessagePack cannot take its place: msgpackr recurses, cannot pause, and loses -0, holes and whether an object is frozen.
+ *
  * @param where The name of the state in error messages.
- * @throws DecoraftError `InvalidArgument` with the path to a value that is not data: functions, symbols,
- *   class instances, accessors, two views of the same memory.
+ * @throws DecoraftError `InvalidArgument` with the path to a function, a symbol or an instance of a class.
  */
 export function encodeState(state: unknown, where: string): Uint8Array {
   return new StateEncoder(state, where).next(Infinity) ?? NO_BYTES;
 }
 
+/**
+ * Checks and encodes a value straight from the user's code. Its objects and arrays decode as frozen.
+ *
+ * @throws DecoraftError `InvalidArgument` for each value that `Intake` would refuse for a field.
+ */
+export function encodeRowValue(value: unknown, where: string): Uint8Array {
+  return new StateEncoder(value, where, 'row').next(Infinity) ?? NO_BYTES;
+}
+
 /** A container whose contents are being written, with the progress. The contents may come from its image. */
 type OpenContainer = { readonly container: Container; at: number } & (
-  | { readonly kind: 'array'; array: readonly unknown[] }
+  | { readonly kind: 'array'; array: readonly unknown[]; readonly length: number }
   | { readonly kind: 'collection'; keys: Iterator<unknown>; values: Iterator<unknown> | undefined }
-  | { readonly kind: 'object'; object: object; readonly keys: readonly string[]; readonly integrity: number }
+  | { readonly kind: 'object'; object: object; readonly keys: readonly string[] }
 );
 
 /**
@@ -140,7 +115,9 @@ type OpenContainer = { readonly container: Container; at: number } & (
 export class StateEncoder {
   readonly #root: unknown;
   readonly #where: string;
-  #writer = new ByteWriter(256);
+  /** A state has passed `Intake`, and must be stored as it is. A row has not, and can still be refused. */
+  readonly #isRow: boolean;
+  #writer = new ByteWriter(128);
   /** The size at which the current piece is full. */
   #limit = 0;
   #open: OpenContainer | undefined;
@@ -155,9 +132,9 @@ export class StateEncoder {
   readonly #containers = new ContainerQueue();
   /** Containers with the tag `irregular`. */
   #irregular: Set<Container> | undefined;
-  #memories: SharedBufferViews | undefined;
 
-  constructor(root: unknown, where: string) {
+  constructor(root: unknown, where: string, source: 'state' | 'row' = 'state') {
+    this.#isRow = source === 'row';
     this.#root = root;
     this.#where = where;
   }
@@ -175,7 +152,6 @@ export class StateEncoder {
     if (this.#progress === 'writing') this.#writer = new ByteWriter(limit === Infinity ? 256 : limit + 1_024);
     if (this.#progress === 'pending') this.#value(this.#root, undefined, '');
     this.#progress = this.#writeContents() ? 'done' : 'writing';
-    if (this.#progress === 'done') this.#rejectSharedMemory();
     return this.#writer.finish();
   }
 
@@ -225,16 +201,18 @@ export class StateEncoder {
       case 'boolean':
         return void writer.u8(value ? TAG.true : TAG.false);
       case 'number':
+        if (Object.is(value, value | 0)) return void writer.u8(TAG.integer).u32(value);
         // NaN has many representations, and platforms differ in which they produce.
         return void writer.u8(TAG.number).f64(Number.isNaN(value) ? Number.NaN : value);
       case 'bigint':
+        this.#checkRow(describeNonData(value), segment);
         return void writer.u8(TAG.bigint).text(value.toString(16));
       case 'string':
         return writeText(writer, value);
       case 'object':
         return value === null ? void writer.u8(TAG.null) : this.#object(value, owner, segment);
       default:
-        return this.#reject(owner, segment, `holds a ${typeof value}, which cannot be stored`);
+        return this.#rejectValue(value, owner, segment);
     }
   }
 
@@ -242,33 +220,35 @@ export class StateEncoder {
     const number = this.#numbers.get(value);
     if (number !== undefined) return void this.#writer.u8(TAG.reference).u32(number);
     this.#numbers.add(value);
-    switch (Object.getPrototypeOf(value)) {
-      case Map.prototype:
-        return this.#container(TAG.map, value);
-      case Set.prototype:
-        return this.#container(TAG.set, value);
-      case Date.prototype:
-        this.#rejectProperties(value, owner, segment);
-        return void this.#writer.u8(TAG.date).f64(this.#images.getObject(value as Date).getTime());
-      case Object.prototype:
-      case Array.prototype:
-      case null:
+    switch (getDataKind(value)) {
+      case 'object':
+      case 'array':
         return this.#plain(value, this.#images.getObject(value));
+      case 'map':
+        return this.#container(TAG.map, value);
+      case 'set':
+        return this.#container(TAG.set, value);
+      case 'date':
+        return void this.#writer.u8(TAG.date).f64(this.#images.getObject(value as Date).getTime());
+      case 'secret':
+        return writeText(this.#writer.u8(TAG.secret), readSecret(value as Secret));
+      case 'binary':
+        return this.#memory(value, owner, segment);
       default:
-        if (isSecret(value)) return writeText(this.#writer.u8(TAG.secret), readSecret(value));
-        if (!hasDataPrototype(value)) return this.#memory(value, owner, segment);
-        return this.#irregularContainer(value, this.#images.getObject(value));
+        return this.#rejectValue(value, owner, segment);
     }
   }
 
   #plain(value: Container, image: object): void {
-    const prototype: unknown = Object.getPrototypeOf(image);
-    const integrity = getStoredIntegrity(image);
-    if (prototype === Object.prototype) this.#container(TAG.object, value, integrity);
-    else if (prototype === Array.prototype && isDense(image)) this.#container(TAG.array, value, integrity);
-    else if (prototype === null && !Array.isArray(image))
-      this.#container(TAG.object, value, integrity + NO_PROTOTYPE);
-    else this.#irregularContainer(value, image);
+    const integrity = this.#isRow ? INTEGRITY.frozen : getIntegrity(image);
+    const isArray = Array.isArray(image);
+    if (hasDataPrototype(image) || (isArray && !isDense(image))) {
+      this.#checkRow(describeIrregularity(image));
+      this.#irregular ??= new Set();
+      this.#irregular.add(value);
+      this.#container(TAG.irregular, value, integrity + (isArray ? IS_ARRAY : 0));
+    } else if (isArray) this.#container(TAG.array, value, integrity);
+    else this.#container(TAG.object, value, integrity + (Object.getPrototypeOf(image) ? 0 : NO_PROTOTYPE));
   }
 
   #container(tag: number, value: Container, integrity?: number): void {
@@ -277,26 +257,22 @@ export class StateEncoder {
     this.#containers.add(value);
   }
 
-  #irregularContainer(value: Container, image: object): void {
-    this.#irregular ??= new Set();
-    this.#irregular.add(value);
-    this.#container(TAG.irregular, value, getStoredIntegrity(image) + (Array.isArray(image) ? IS_ARRAY : 0));
-  }
-
   #begin(container: Container): OpenContainer {
     const isIrregular = this.#irregular?.has(container);
     if (!isIrregular && (container instanceof Map || container instanceof Set))
       return this.#beginCollection(container);
     const image = this.#images.getObject(container);
+    this.#rejectSymbols(container, image);
     if (isIrregular) return this.#beginIrregular(container, image);
     if (!Array.isArray(image)) return this.#beginObject(container, image);
-    this.#writer.u32(image.length);
-    return { kind: 'array', container, at: 0, array: image };
+    // A getter in a row could change the length.
+    const { length } = image;
+    this.#writer.u32(length);
+    return { kind: 'array', container, at: 0, array: image, length };
   }
 
   #beginIrregular(container: Container, image: object): OpenContainer {
-    const prototype: unknown = Object.getPrototypeOf(image);
-    this.#value(prototype === Array.prototype ? undefined : prototype, container, '__proto__');
+    this.#value(hasDataPrototype(image) ? Object.getPrototypeOf(image) : undefined, container, '__proto__');
     if (Array.isArray(image)) this.#writer.u32(image.length);
     return this.#beginObject(container, image);
   }
@@ -317,7 +293,7 @@ export class StateEncoder {
 
   #elements(open: OpenContainer & { readonly kind: 'array' }): boolean {
     const { array, container } = open;
-    for (; open.at < array.length; open.at++) {
+    for (; open.at < open.length; open.at++) {
       if (this.#isFull) return false;
       this.#value(array[open.at], container, open.at);
     }
@@ -325,7 +301,6 @@ export class StateEncoder {
   }
 
   #beginCollection(container: Collection): OpenContainer {
-    this.#rejectProperties(container, container, 0);
     const image = this.#images.getCollection(container);
     this.#writer.u32(image ? image.keys.length : container.size);
     if (image) return { kind: 'collection', container, at: 0, ...iterateImage(image, 0) };
@@ -345,33 +320,18 @@ export class StateEncoder {
   }
 
   #beginObject(container: Container, object: object): OpenContainer {
-    const [symbol] = Object.getOwnPropertySymbols(object);
-    if (symbol)
-      this.#reject(
-        container,
-        String(symbol),
-        'has a symbol as its name, which cannot be stored: use a string',
-      );
     const keys = Object.keys(object);
     this.#writer.u32(keys.length);
-    return { kind: 'object', container, at: 0, object, keys, integrity: getIntegrityLevel(object) };
+    return { kind: 'object', container, at: 0, object, keys };
   }
 
   #properties(open: OpenContainer & { readonly kind: 'object' }): boolean {
-    const { container, integrity, keys, object } = open;
+    const { container, keys, object } = open;
     for (; open.at < keys.length; open.at++) {
       if (this.#isFull) return false;
       const key = keys[open.at] ?? '';
-      const property = Object.getOwnPropertyDescriptor(object, key);
-      if (!property || !isOrdinary(property, integrity)) {
-        this.#reject(
-          container,
-          key,
-          'is an accessor or read-only, which cannot be restored: use an ordinary property',
-        );
-      }
       this.#key(key);
-      this.#value(property.value, container, key);
+      this.#value((object as Properties)[key], container, key);
     }
     return true;
   }
@@ -379,49 +339,38 @@ export class StateEncoder {
   /** Writes a repeated key as a number. */
   #key(key: string): void {
     const number = this.#keys.get(key);
-    if (number !== undefined) return void this.#writer.u8(TAG.knownKey).u32(number);
-    this.#keys.set(key, this.#keys.size);
-    writeText(this.#writer, key);
+    if (number === undefined) {
+      this.#keys.set(key, this.#keys.size);
+      writeText(this.#writer, key);
+    } else if (number < SHORT_KEYS) this.#writer.u8(TAG.shortKey + number);
+    else this.#writer.u8(TAG.knownKey).u32(number);
   }
 
   #memory(value: object, owner: Container | undefined, segment: PathSegment): void {
     const code = MEMORY_CLASSES.indexOf(getMemoryClass(value)!);
-    if (code === -1) {
-      this.#reject(
-        owner,
-        segment,
-        `holds an instance of ${getClassName(value)}, which cannot be stored: use plain data`,
-      );
-    }
-    const memory = this.#images.getMemory(value);
-    const { buffer, bytes } = memory;
-    if (!(buffer instanceof ArrayBuffer) || ('resizable' in buffer && buffer.resizable === true)) {
-      this.#reject(owner, segment, 'holds shared or resizable memory, which cannot be stored');
-    }
+    const bytes = this.#images.getBytes(value);
     if (bytes.length > MAX_BYTES)
       this.#reject(owner, segment, 'holds 4 GiB of memory or more, which is above the limit');
-    this.#memories ??= new SharedBufferViews();
-    this.#memories.note(memory, { owner, segment });
     this.#writer.u8(TAG.memory).u8(code).bytes(normalizeNaN(value, bytes));
   }
 
-  /**
-   * Rejects overlapping views: each view is restored with its own memory, so they would no longer share it.
-   */
-  #rejectSharedMemory(): void {
-    const overlap = this.#memories?.findOverlap();
-    if (overlap)
-      this.#reject(overlap.owner, overlap.segment, 'shares memory with another part of the state: copy it');
+  /** Refuses a row with the same error as the value of a field. */
+  #checkRow(fault: string | undefined, segment?: PathSegment): void {
+    if (this.#isRow && fault !== undefined)
+      throw createRefusal(this.#where, describeFault(fault, segment || undefined));
   }
 
-  #rejectProperties(value: object, owner: Container | undefined, segment: PathSegment): void {
-    const [key] = Object.keys(value);
-    if (key === undefined) return;
-    this.#reject(
-      owner,
-      segment,
-      `belongs to a ${getClassName(value)} with an extra property ${key}, which cannot be stored`,
-    );
+  #rejectSymbols(container: Container, image: object): void {
+    const [symbol] = Object.getOwnPropertySymbols(image);
+    if (!symbol) return;
+    this.#checkRow('a symbol as a key');
+    this.#reject(container, String(symbol), 'has a symbol as its name, which cannot be stored: use a string');
+  }
+
+  #rejectValue(value: unknown, owner: Container | undefined, segment: PathSegment): never {
+    const fault = describeNonData(value);
+    this.#checkRow(fault, segment);
+    return this.#reject(owner, segment, `holds ${fault}, which cannot be stored: use plain data`);
   }
 
   #reject(owner: Container | undefined, segment: PathSegment, what: string): never {
@@ -442,26 +391,8 @@ function* iterateFrom(items: readonly unknown[], from: number): Generator {
   for (let at = from; at < items.length; at++) yield items[at];
 }
 
-function getStoredIntegrity(value: object): number {
-  return isLockedByUser(value) ? getIntegrityLevel(value) : INTEGRITY.extensible;
-}
-
-function getIntegrityLevel(value: object): number {
-  if (Object.isExtensible(value)) return INTEGRITY.extensible;
+function getIntegrity(value: object): number {
+  if (!isLockedByUser(value)) return INTEGRITY.extensible;
   if (Object.isFrozen(value)) return INTEGRITY.frozen;
   return Object.isSealed(value) ? INTEGRITY.sealed : INTEGRITY.closed;
-}
-
-/** Whether a property holds a value and is not more restricted than its object. */
-function isOrdinary(property: PropertyDescriptor, integrity: number): boolean {
-  const { configurable, writable } = property;
-  return (
-    (writable === true || (writable === false && integrity === INTEGRITY.frozen)) &&
-    (configurable === true || integrity >= INTEGRITY.sealed)
-  );
-}
-
-function getClassName(value: object): string {
-  const { constructor } = value as { readonly constructor?: unknown };
-  return typeof constructor === 'function' && constructor.name !== '' ? constructor.name : 'an unnamed class';
 }

@@ -44,7 +44,17 @@ export const TAG = {
   irregular: 17,
   /** A `Secret`, followed by its text. */
   secret: 18,
+  /** A signed integer of 32 bits. */
+  integer: 19,
+  /** Like `knownKey`. The number, which is below {@link SHORT_KEYS}, is added to this tag. */
+  shortKey: 64,
+  /** A string in ASCII. Its length is added to this tag. */
+  shortText: 128,
 } as const;
+
+export const SHORT_KEYS = TAG.shortText - TAG.shortKey;
+
+const NOT_ASCII = /[\u0080-\uffff]/;
 
 /**
  * How far an object is frozen. Must be restored exactly: changing a frozen object throws, on every replica or
@@ -60,6 +70,8 @@ export const IS_ARRAY = 4;
 
 /** Writes a string with its tag. Every string is restored exactly, even invalid Unicode. */
 export function writeText(writer: ByteWriter, text: string): void {
+  const shortTag = TAG.shortText + text.length;
+  if (shortTag <= 0xff && !NOT_ASCII.test(text)) return void writer.u8(shortTag).latin1(text);
   if (isWellFormed(text)) return void writer.u8(TAG.text).text(text);
   writer.u8(TAG.units).u32(text.length);
   for (let at = 0; at < text.length; at++) writer.u16(text.charCodeAt(at));
@@ -71,6 +83,7 @@ export function writeText(writer: ByteWriter, text: string): void {
  * @throws DecoraftError For invalid bytes.
  */
 export function readText(reader: ByteReader, tag: number): string {
+  if (tag >= TAG.shortText) return reader.rawText(tag - TAG.shortText);
   if (tag === TAG.text) return reader.text();
   if (tag !== TAG.units) throw new DecoraftError('Corrupted', `expected a string, but found tag ${tag}`);
   const length = reader.u32();
@@ -129,7 +142,7 @@ function parentsUntil(root: unknown, target: Container): ReadonlyMap<Container, 
   return parents;
 }
 
-function* getChildren(owner: Container): Iterable<readonly [PathSegment, unknown]> {
+export function* getChildren(owner: Container): Iterable<readonly [PathSegment, unknown]> {
   if (owner instanceof Map) {
     let position = 0;
     for (const pair of owner as Map<unknown, unknown>) for (const part of pair) yield [position++, part];

@@ -15,8 +15,8 @@ import {
   Secret,
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
-import { getShallowBytes } from './memory.js';
-import { createEmpty, getKind, isLockedByUser, isReference, type Properties } from './object-graph.js';
+import { weighObject, weighSlot } from './memory.js';
+import { createEmpty, isLockedByUser, isReference, type Properties } from './object-graph.js';
 
 /** No result could hold such an array, which one assignment creates. */
 export const SPARSE_ARRAY = `an array with holes and a length of ${MAX_VALUE_ITEMS} or more`;
@@ -46,7 +46,7 @@ export class Intake {
    * @param key The name of its place, for the error.
    */
   take(value: unknown, key?: unknown): unknown {
-    this.bytes += getShallowBytes(key) + (isReference(value) ? 0 : getShallowBytes(value));
+    this.bytes += weighSlot(key) + weighSlot(value);
     if (!isReference(value)) return this.#check(value, key);
     const owned = this.#owner?.findOwned(value);
     if (owned) return this.#check(owned, key);
@@ -62,18 +62,13 @@ export class Intake {
 
   /** Keeps the same fault in any order, because builds may declare their fields in different orders. */
   refuse(what: string, key?: unknown): void {
-    const fault = typeof key === 'string' ? `${what} under ${JSON.stringify(key.slice(0, 60))}` : what;
+    const fault = describeFault(what, key);
     if (this.fault === undefined || fault < this.fault) this.fault = fault;
   }
 
   /** Fills all copies. The map grows during the traversal: recursion could overflow the stack. */
   finish(): void {
     if (this.#copies) for (const [original, copy] of this.#copies) this.#fill(original, copy);
-  }
-
-  /** Freezes the copied objects and arrays. Must follow {@link finish}. */
-  freeze(): void {
-    for (const copy of this.#copies?.values() ?? []) if (getKind(copy) === 'plain') Object.freeze(copy);
   }
 
   #check(value: unknown, key: unknown): unknown {
@@ -84,7 +79,8 @@ export class Intake {
 
   #fill(original: object, copy: object): void {
     const kind = getDataKind(original);
-    this.bytes += getShallowBytes(original);
+    // The keys of an object count in `take`, so the empty copy is enough.
+    this.bytes += weighObject(copy);
     if (kind === 'secret') return;
     if (kind === 'map') {
       for (const [key, value] of original as Map<unknown, unknown>)
@@ -97,15 +93,17 @@ export class Intake {
   }
 
   #fillProperties(original: Properties, copy: Properties): void {
-    const prototype: unknown = Object.getPrototypeOf(original);
-    if (prototype !== Object.prototype && prototype !== Array.prototype && hasDataPrototype(original))
-      this.refuse('a prototype', '__proto__');
+    const fault = describeIrregularity(original);
+    if (fault !== undefined) this.refuse(fault);
     if (Object.getOwnPropertySymbols(original).length > 0) this.refuse('a symbol as a key');
     if (Array.isArray(original) && isDense(original)) {
       for (let at = 0; at < original.length; at++) copy[at] = this.take(original[at], at);
     } else {
-      if (Array.isArray(original) && (copy['length'] = original.length) >= MAX_VALUE_ITEMS)
-        this.refuse(SPARSE_ARRAY);
+      if (Array.isArray(original)) {
+        copy['length'] = original.length;
+        // Holes take memory too.
+        this.bytes += original.length * weighSlot(undefined);
+      }
       for (const key of Object.keys(original)) {
         const value = this.take(original[key], key);
         if (key !== '__proto__') copy[key] = value;
@@ -139,6 +137,17 @@ function createCopy(original: object): object {
   }
 }
 
+/** Describes an object or array that cannot be stored, whatever its values are. */
+export function describeIrregularity(object: object): string | undefined {
+  if (hasDataPrototype(object)) return describeFault('a prototype', '__proto__');
+  const isSparse = Array.isArray(object) && object.length >= MAX_VALUE_ITEMS && !isDense(object);
+  return isSparse ? SPARSE_ARRAY : undefined;
+}
+
+export function describeFault(what: string, key: unknown): string {
+  return typeof key === 'string' ? `${what} under ${JSON.stringify(key.slice(0, 60))}` : what;
+}
+
 /** @param where The code that has produced the value. */
 export function createRefusal(where: string, fault: string): DecoraftError {
   const remedy = 'store only data, and use a Map for keys that come from callers';
@@ -146,7 +155,8 @@ export function createRefusal(where: string, fault: string): DecoraftError {
 }
 
 /** Returns a copy of a whole state. @throws DecoraftError `InvalidArgument` if it is not data. */
-export function copyState(state: unknown, where: string, intake = new Intake()): unknown {
+export function copyState(state: unknown, where: string): unknown {
+  const intake = new Intake();
   const copy = intake.take(state);
   intake.finish();
   if (intake.fault !== undefined) throw createRefusal(where, intake.fault);

@@ -1,4 +1,4 @@
-import { compareText, concatBytes, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
+import { compareText, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
 import type { BugSource } from './bugs.js';
@@ -21,6 +21,7 @@ const NO_VALUES = encodeState({}, 'nothing');
 export class PendingFields {
   #names = NO_NAMES;
   #initial = NO_VALUES;
+  #copy: PendingFields | undefined;
 
   get names(): ReadonlySet<string> {
     return this.#names;
@@ -29,17 +30,19 @@ export class PendingFields {
   /** @param state The encoded initial state of the machine. */
   replace(names: readonly string[], state: Uint8Array): void {
     this.#names = new Set(names);
+    this.#copy = undefined;
     if (names.length === 0) return;
     const fields = decodeState(state) as Readonly<Fields>;
     // Encoded together, to preserve shared references.
     this.#initial = encodeState(Object.fromEntries(names.map((name) => [name, fields[name]])), 'initial');
   }
 
+  /** Returns a copy that a later {@link replace} does not affect. All callers share it. */
   copy(): PendingFields {
-    const copy = new PendingFields();
-    copy.#names = this.#names;
-    copy.#initial = this.#initial;
-    return copy;
+    this.#copy ??= new PendingFields();
+    this.#copy.#names = this.#names;
+    this.#copy.#initial = this.#initial;
+    return this.#copy;
   }
 
   /** Resets the fields to their initial values. */
@@ -75,10 +78,7 @@ export function openMachineState(machine: NamedMachine, findShallow?: () => Iter
  * @throws DecoraftError See {@link openMachineState}.
  */
 export function encodeMachineState(machine: NamedMachine): Uint8Array {
-  const source = openMachineState(machine);
-  const pieces: Uint8Array[] = [];
-  for (let piece = source.next(); piece; piece = source.next()) pieces.push(piece);
-  return pieces.length === 1 ? pieces[0]! : concatBytes(pieces);
+  return encodeState(getFields(machine), machine.name);
 }
 
 /**

@@ -45,15 +45,17 @@ export function insert(collection: Collection, key: unknown, value: unknown): vo
   else collection.add(key);
 }
 
-export function* getParts(object: object): Iterable<unknown> {
+export function getParts(object: object): Iterable<unknown> {
   const kind = getKind(object);
-  if (kind === 'collection') {
-    yield* (object as Collection).keys();
-    if (object instanceof Map) yield* object.values();
-  } else if (kind !== 'binary' && kind !== 'date' && kind !== 'secret') {
-    yield* Object.values(object);
-    if (hasDataPrototype(object)) yield Object.getPrototypeOf(object);
-  }
+  if (kind === 'collection') return iterateCollection(object as Collection);
+  if (kind === 'binary' || kind === 'date' || kind === 'secret') return [];
+  const values: unknown[] = Object.values(object);
+  return hasDataPrototype(object) ? [...values, Object.getPrototypeOf(object)] : values;
+}
+
+function* iterateCollection(collection: Collection): Iterable<unknown> {
+  yield* collection.keys();
+  if (collection instanceof Map) yield* collection.values();
 }
 
 /** Returns the objects that `root` reaches, including itself. */

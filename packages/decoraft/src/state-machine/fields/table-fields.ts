@@ -4,8 +4,8 @@ import { decodeKey, encodeKeys } from '../../rows/index.js';
 import { MAX_COUNT_PREFIX } from '../../protocol/index.js';
 import type { IndexConstraints } from '../api/decorators.js';
 import { type AnyIndex, TableField } from '../api/table.js';
-import { encodeState } from './encoder.js';
-import { copyState, Intake } from './intake.js';
+import { decodeState } from './decoder.js';
+import { encodeRowValue } from './encoder.js';
 import { runReadOnly } from './read-only/read-only-run.js';
 import { type Realm, runInContext } from '../realm/realm.js';
 import { createFixedSources } from '../realm/sources.js';
@@ -101,12 +101,9 @@ export function hideTables(instance: object, names: readonly string[]): void {
   }
 }
 
-/** Returns a copy with frozen objects and arrays, which also decode as frozen. Throws like `copyState`. */
+/** Returns a value as a table would return it. Throws like `encodeRowValue`. */
 export function copyFrozen(value: unknown, where: string): unknown {
-  const intake = new Intake();
-  const copy = copyState(value, where, intake);
-  intake.freeze();
-  return copy;
+  return decodeState(encodeRowValue(value, where));
 }
 
 /** Runs a function of the user that may only depend on its arguments. */
@@ -121,12 +118,13 @@ export function encodeRow(
   given: unknown,
   where: string,
 ): EncodedRow {
-  const copy = copyFrozen(given, where);
-  const value = encodeState(copy, where);
+  const value = encodeRowValue(given, where);
   if (value.length > MAX_VALUE_BYTES) {
     const problem = `a value takes ${value.length} bytes, but a row holds ${MAX_VALUE_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);
   }
+  // An index must see the same value as when it is rebuilt from the stored row.
+  const copy = Object.keys(indexes).length > 0 ? decodeState(value) : undefined;
   const indexKeys: Record<string, readonly RowKey[]> = {};
   for (const name of Object.keys(indexes)) {
     const index = indexes[name]!;

@@ -18,10 +18,7 @@ import {
   isReference,
 } from '../../fields/object-graph.js';
 import { type UndoLog, unwrap } from '../../fields/undo-log.js';
-import { getShallowBytes, weighObject } from '../../fields/memory.js';
-
-/** The estimated size of any value by itself. The characters of a string and the parts of an object are added. */
-const VALUE_BYTES = 16;
+import { weighObject, weighSlot } from '../../fields/memory.js';
 
 /** The content of one key of an object or a collection: key and value, only the key for a set, or empty if absent. */
 type Entry = readonly unknown[];
@@ -158,7 +155,7 @@ class Balance {
 
   count(values: Iterable<unknown>, sign: 1 | -1): void {
     for (const value of values) {
-      this.#bytes += sign * weighValue(value);
+      this.#bytes += sign * weighSlot(value);
       const object = unwrap(value);
       if (isReference(object)) this.#places.set(object, (this.#places.get(object) ?? 0) + sign);
     }
@@ -193,8 +190,6 @@ class Balance {
   }
 }
 
-const weighValue = (value: unknown): number => (isReference(value) ? VALUE_BYTES : getShallowBytes(value));
-
 function readEntry(target: object, key: unknown): Entry {
   if (target instanceof Map) return target.has(key) ? [key, target.get(key)] : [];
   if (target instanceof Set) return target.has(key) ? [key] : [];
@@ -221,7 +216,7 @@ function* listSizes(
     yield weighObject(content);
     if (getKind(object) === 'opaque') continue;
     for (const part of Array.isArray(content) ? listElements(content) : getParts(content)) {
-      yield weighValue(part);
+      yield weighSlot(part);
       if (isReference(part)) stack.push(unwrap(part) as object);
     }
   }

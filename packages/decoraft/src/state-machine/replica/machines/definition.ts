@@ -18,6 +18,7 @@ import {
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../fields/decoder.js';
+import { assertCopiesAlike } from '../../fields/initial-state.js';
 import { encodeState } from '../../fields/encoder.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { findReachable } from '../../fields/object-graph.js';
@@ -190,6 +191,7 @@ function encodeArgument(value: unknown, where: string): string | null {
 /** Whether a value is decoded as it was. */
 function isData(value: unknown): boolean {
   try {
+    assertCopiesAlike(value, 'argument');
     encodeState(value, 'argument');
     return ![...findReachable([value])].some(isAlteredByCopy);
   } catch {
@@ -197,12 +199,9 @@ function isData(value: unknown): boolean {
   }
 }
 
-/** Whether an object has a subclass or a getter. */
+/** Whether binary data has a subclass, such as `Buffer`. */
 function isAlteredByCopy(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (Array.isArray(value)) return prototype !== Array.prototype;
-  if (ArrayBuffer.isView(value)) return prototype !== getMemoryClass(value)?.prototype;
-  return Object.keys(value).some((key) => !('value' in Object.getOwnPropertyDescriptor(value, key)!));
+  return ArrayBuffer.isView(value) && Object.getPrototypeOf(value) !== getMemoryClass(value)?.prototype;
 }
 
 function createImportError(name: string, problem: string): DecoraftError {

@@ -21,10 +21,12 @@ import type { StateMachine } from '../../api/machine.js';
 import {
   adoptState,
   encodeMachineState,
+  getFields,
   getStateFields,
   PendingFields,
   type NamedMachine,
 } from '../../fields/machine-state.js';
+import { assertCopiesAlike } from '../../fields/initial-state.js';
 import { getPrivateFields } from '../../fields/private-fields.js';
 import { hideTables, listTables } from '../../fields/table-fields.js';
 import type { TimerStore } from '../timers/timers.js';
@@ -133,6 +135,7 @@ export function validateMachine(
   const tables = listTables(instance);
   hideTables(instance, tables);
   const named = { name, instance, pending: new PendingFields() };
+  assertCopiesAlike(getFields(named), name);
   const initial = encodeMachineState(named);
   if (entityOptions) checkEntityClass(instance);
   else adoptState(named, `new ${className}()`);

@@ -70,13 +70,13 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     this.#store = store;
     this.key = key;
     this.header = stored?.header ?? {
-      timers: NONE,
-      sessions: NONE,
       version: 0,
       changedAt: 0,
       failedBehaviour: 0,
       hadFault: false,
       nextTimer: 1 as TimerId,
+      timers: NONE,
+      sessions: NONE,
       endedSessions: NONE,
       deletedFields: NONE,
       meter: undefined,

@@ -1,5 +1,5 @@
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { measureBytes } from '../../fields/memory.js';
+import { weighCached } from '../../fields/memory.js';
 import type { EntityHeader } from './record.js';
 
 /** The heap of an empty entity: its instance and its bookkeeping. */
@@ -38,7 +38,7 @@ export class Footprint {
     if (this.#addedBytes > this.#measuredBytes) {
       this.#addedBytes = 0;
       this.#measuredBytes =
-        OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) + TABLE_BYTES * machine.tables.length : 0);
+        OVERHEAD_BYTES + (machine ? weighCached(machine.instance) + TABLE_BYTES * machine.tables.length : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
     const stateBytes = state?.buffer.byteLength ?? 0;

@@ -98,25 +98,30 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
   if (format !== FORMAT) throw new DecoraftError('Corrupted', `an entity has the unknown format ${format}`);
-  const readList = <Item>(read: () => Item): readonly Item[] => {
-    const items: Item[] = [];
-    for (let left = reader.u32(); left > 0; left--) items.push(read());
-    return items.length > 0 ? items : NONE;
-  };
-  const header = {
+  const header: EntityHeader = {
     version: reader.u32(),
     changedAt: reader.u53(),
     failedBehaviour: reader.u32(),
     hadFault: reader.u8() === 1,
     nextTimer: reader.u53() as TimerId,
-    timers: readList(() => readTimer(reader)),
-    sessions: readList(() => reader.u53() as SessionId),
-    endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
-    deletedFields: readList(() => reader.text()),
-    ...readOptional(reader),
-    entries: readEntries(reader),
+    timers: readList(reader, readTimer),
+    sessions: readList(reader, () => reader.u53() as SessionId),
+    endedSessions: readList(reader, () => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
+    deletedFields: readList(reader, () => reader.text()),
+    meter: undefined,
+    owner: undefined,
+    awaitedLink: undefined,
+    entries: NONE,
   };
+  readOptional(reader, header);
+  header.entries = readEntries(reader);
   return { header, state: reader.rest() };
+}
+
+function readList<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): readonly Item[] {
+  const items: Item[] = [];
+  for (let left = reader.u32(); left > 0; left--) items.push(read(reader));
+  return items.length > 0 ? items : NONE;
 }
 
 function writeOptional(writer: ByteWriter, { awaitedLink, meter, owner }: EntityHeader): void {
@@ -128,14 +133,12 @@ function writeOptional(writer: ByteWriter, { awaitedLink, meter, owner }: Entity
   if (awaitedLink !== undefined) writer.text(awaitedLink);
 }
 
-function readOptional(reader: ByteReader): Pick<EntityHeader, 'awaitedLink' | 'meter' | 'owner'> {
+function readOptional(reader: ByteReader, header: EntityHeader): void {
   const flags = reader.u8();
   const use = { isPrivate: (flags & IS_PRIVATE) !== 0, hasOtherCallers: (flags & HAS_OTHER_CALLERS) !== 0 };
-  return {
-    meter: flags & HAS_METER ? readMeter(reader, use) : undefined,
-    owner: flags & HAS_OWNER ? reader.text() : undefined,
-    awaitedLink: flags & AWAITS_LINK ? reader.text() : undefined,
-  };
+  if (flags & HAS_METER) header.meter = readMeter(reader, use);
+  if (flags & HAS_OWNER) header.owner = reader.text();
+  if (flags & AWAITS_LINK) header.awaitedLink = reader.text();
 }
 
 function readTimer(reader: ByteReader): EntityTimer {
