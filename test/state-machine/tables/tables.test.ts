@@ -96,9 +96,9 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect(() => leaked.size).toThrow('only works as a field');
     expect(() => other.run(() => leaked.clear())).toThrow('only works as a field');
     expect(() => log.run(() => table().size)).toThrow('only works as a field');
-    expect(() => log.run((self) => void (self.words = table()))).toThrow('cannot be replaced');
+    expect(() => log.run((self) => void (self.words = table()))).toThrow("read only property 'words'");
     expect(() => log.run((self) => void (self.kept = [self.words]))).toThrow('cannot store');
-    expect(() => log.read(({ words }) => words)).toThrow('TableView');
+    expect(() => log.read(({ words }) => words)).toThrow('TableField');
     expect(() => log.read(({ words }) => words.clear())).toThrow(
       'only a command may change the table this.words',
     );

@@ -1,4 +1,5 @@
 import { DecoraftError } from './errors.js';
+import { getCharCode } from './latin1.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -112,7 +113,7 @@ export class ByteWriter {
   latin1(value: string): this {
     const start = this.#reserve(value.length);
     const { bytes } = this.#slab;
-    for (let at = 0; at < value.length; at++) bytes[start + at] = value.charCodeAt(at);
+    for (let at = 0, { length } = value; at < length; at++) bytes[start + at] = getCharCode(value, at);
     return this;
   }
 
@@ -155,8 +156,8 @@ export class ByteWriter {
     const start = this.#reserve(4 + value.length);
     const { view } = this.#slab;
     view.setUint32(start, value.length, true);
-    for (let at = 0; at < value.length; at++) {
-      const code = value.charCodeAt(at);
+    for (let at = 0, { length } = value; at < length; at++) {
+      const code = getCharCode(value, at);
       if (code > MAX_ASCII) {
         this.#end = start;
         return false;
@@ -295,7 +296,7 @@ export class ByteReader {
     for (let at = 0; at < length; at++) slot = (31 * slot + bytes[start + at]!) & (RECENT_NAMES - 1);
     const recent = recentNames[slot]!;
     let isEqual = recent.length === length;
-    for (let at = 0; isEqual && at < length; at++) isEqual = recent.charCodeAt(at) === bytes[start + at];
+    for (let at = 0; isEqual && at < length; at++) isEqual = getCharCode(recent, at) === bytes[start + at];
     if (isEqual) {
       this.#at += length;
       return recent;

@@ -1,3 +1,5 @@
+import { getCharCode } from './latin1.js';
+
 /** A type that the compiler keeps apart from others of the same shape: a term is not an index. */
 export type Brand<Value, Name extends string> = Value & { readonly __brand: Name };
 
@@ -16,8 +18,8 @@ export function hash32(bytes: Uint8Array, seed = FNV_OFFSET): number {
  */
 function hashAscii(text: string): number | undefined {
   let hash = FNV_OFFSET;
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
+  for (let at = 0, { length } = text; at < length; at++) {
+    const code = getCharCode(text, at);
     if (code > 0x7f) return undefined;
     hash = Math.imul(hash ^ code, FNV_PRIME);
   }
@@ -83,7 +85,7 @@ export class Hasher128 {
 
   /** Adds one byte for each character. */
   updateLatin1(text: string): this {
-    for (let at = 0; at < text.length; at++) this.#addByte(text.charCodeAt(at) & 0xff);
+    for (let at = 0, { length } = text; at < length; at++) this.#addByte(getCharCode(text, at) & 0xff);
     return this;
   }
 

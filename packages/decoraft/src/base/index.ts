@@ -131,7 +131,7 @@ export * from './data.js';
 export * from './values.js';
 export * as is from './option-types.js';
 export type * from './row-database.js';
-export { bytesToKey, keyToBytes } from './latin1.js';
+export { bytesToKey, getCharCode, keyToBytes } from './latin1.js';
 export {
   createWorkers,
   describeUnfinished,

@@ -14,7 +14,7 @@
  * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
  * which scans ignore. So a row may be in two pages.
  */
-import { bytesToKey, type RowKey, type RowRange } from '../base/index.js';
+import { bytesToKey, getCharCode, type RowKey, type RowRange } from '../base/index.js';
 import { type CacheBudget, CacheItem } from './cache-budget.js';
 import { MACHINE_PREFIX_BYTES } from './keys.js';
 import { weigh } from './layer.js';
@@ -280,7 +280,7 @@ function copyToSlab(value: string): Uint8Array {
   if (slab.used + value.length > SLAB_BYTES) slab = { buffer: new ArrayBuffer(SLAB_BYTES), used: 0 };
   const bytes = new Uint8Array(slab.buffer, slab.used, value.length);
   slab.used += value.length;
-  for (let at = 0; at < value.length; at++) bytes[at] = value.charCodeAt(at);
+  for (let at = 0, { length } = value; at < length; at++) bytes[at] = getCharCode(value, at);
   return bytes;
 }
 

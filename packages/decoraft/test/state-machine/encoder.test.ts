@@ -176,11 +176,6 @@ describe('a value that is not data is rejected with its path', () => {
     ],
     ['a function inside a cycle', cyclic, 'things.self.bad holds a function'],
     ['a symbol', { kind: Symbol('x') }, 'things.kind holds a symbol'],
-    [
-      'a symbol as a key',
-      { inner: { [Symbol('x')]: 1 } },
-      'things.inner["Symbol(x)"] has a symbol as its name',
-    ],
     ['an instance of a class', new Map([['a', new Point()]]), 'things.get("a") holds an instance of Point'],
     ['an instance as a key', new Map([[new Point(), 1]]), 'things (key 0) holds an instance of Point'],
     [
@@ -231,6 +226,11 @@ describe('a value that is not data is rejected with its path', () => {
       'shared memory',
       { a: new Uint8Array(new SharedArrayBuffer(1)) },
       'things.a holds shared or resizable memory',
+    ],
+    [
+      'a symbol as a key',
+      { inner: { [Symbol('x')]: 1 } },
+      'things.inner["Symbol(x)"] has a symbol as its name',
     ],
     ['a subclass of Array', [new (class List extends Array {})()], 'things[0] holds an instance of List'],
   ])('%s in an initial state', (_, state, message) => {

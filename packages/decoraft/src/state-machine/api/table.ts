@@ -166,13 +166,17 @@ export type AnyTable = Table<OrderedKey, unknown, string>;
 type AnyIndexes = TableOptions<OrderedKey, unknown, string>['indexes'];
 export type AnyIndex = AnyIndexes[string];
 
+const NO_INDEXES: AnyIndexes = /* @__PURE__ */ Object.freeze({});
+
 /** The value of a field. It holds no rows: the running call has them. */
 export class TableField implements AnyTable {
   readonly indexes: AnyIndexes;
   readonly #realm = findCurrentRealm();
 
-  constructor(indexes: AnyIndexes = {}) {
+  constructor(indexes = NO_INDEXES) {
     this.indexes = indexes;
+    // A query receives this object itself.
+    Object.freeze(this);
   }
 
   /** The realm of the functions in {@link indexes}. */
@@ -193,15 +197,15 @@ export class TableField implements AnyTable {
   }
 
   set(key: OrderedKey, value: unknown): void {
-    this.#rows.set(key, value);
+    this.#writableRows.set(key, value);
   }
 
   delete(key: OrderedKey): boolean {
-    return this.#rows.delete(key);
+    return this.#writableRows.delete(key);
   }
 
   clear(): void {
-    this.#rows.clear();
+    this.#writableRows.clear();
   }
 
   range(range: KeyRange): ReturnType<AnyTable['range']> {
@@ -218,6 +222,11 @@ export class TableField implements AnyTable {
       page: (range) => this.#rows.index(name).page(range),
       count: (prefix) => this.#rows.index(name).count(prefix),
     };
+  }
+
+  get #writableRows(): AnyTable {
+    getContext().reader?.refuseTableWrite(this);
+    return this.#rows;
   }
 
   get #rows(): AnyTable {

@@ -2,6 +2,7 @@
  * A running hash of many small values. Each command adds to it, so it allocates nothing, unlike `Hasher128`. It
  * misses one difference in four billion, and is not cryptographic. Logs store its results, so it is a format.
  */
+import { getCharCode } from '../../base/index.js';
 
 /** Primes of xxHash. They are odd, so no step loses a difference that the hash has already. */
 const PRIME = 0x9e3779b1;
@@ -29,11 +30,11 @@ export class Digest {
 
   addText(text: string): this {
     const { length } = text;
-    let hash = length % 2 === 1 ? length ^ (text.charCodeAt(length - 1) << 16) : length;
+    let hash = length % 2 === 1 ? length ^ (getCharCode(text, length - 1) << 16) : length;
     hash = Math.imul(hash, OTHER_PRIME);
     for (let at = 1; at < length; at += 2) {
       hash ^= hash >>> 15;
-      const word = text.charCodeAt(at - 1) | (text.charCodeAt(at) << 16);
+      const word = getCharCode(text, at - 1) | (getCharCode(text, at) << 16);
       hash = Math.imul(hash ^ Math.imul(word ^ (word >>> 16), OTHER_PRIME), PRIME);
     }
     return this.addWord(hash);

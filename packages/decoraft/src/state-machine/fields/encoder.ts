@@ -243,7 +243,6 @@ export class StateEncoder {
     const integrity = this.#isRow ? INTEGRITY.frozen : getIntegrity(image);
     const isArray = Array.isArray(image);
     if (hasDataPrototype(image) || (isArray && !isDense(image))) {
-      this.#checkRow(describeIrregularity(image));
       this.#irregular ??= new Set();
       this.#irregular.add(value);
       this.#container(TAG.irregular, value, integrity + (isArray ? IS_ARRAY : 0));
@@ -262,7 +261,7 @@ export class StateEncoder {
     if (!isIrregular && (container instanceof Map || container instanceof Set))
       return this.#beginCollection(container);
     const image = this.#images.getObject(container);
-    this.#rejectSymbols(container, image);
+    if (this.#isRow) this.#checkRow(describeIrregularity(image));
     if (isIrregular) return this.#beginIrregular(container, image);
     if (!Array.isArray(image)) return this.#beginObject(container, image);
     // A getter in a row could change the length.
@@ -358,13 +357,6 @@ export class StateEncoder {
   #checkRow(fault: string | undefined, segment?: PathSegment): void {
     if (this.#isRow && fault !== undefined)
       throw createRefusal(this.#where, describeFault(fault, segment || undefined));
-  }
-
-  #rejectSymbols(container: Container, image: object): void {
-    const [symbol] = Object.getOwnPropertySymbols(image);
-    if (!symbol) return;
-    this.#checkRow('a symbol as a key');
-    this.#reject(container, String(symbol), 'has a symbol as its name, which cannot be stored: use a string');
   }
 
   #rejectValue(value: unknown, owner: Container | undefined, segment: PathSegment): never {

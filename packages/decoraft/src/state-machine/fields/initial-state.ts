@@ -23,6 +23,9 @@ export function assertCopiesAlike(state: unknown, where: string): void {
   };
   visit(state, undefined, '');
   for (const object of objects) {
+    const [symbol] = Object.getOwnPropertySymbols(object);
+    if (symbol)
+      refuse(object, String(symbol), 'has a symbol as its name, which cannot be stored: use a string');
     const key = getDataKind(object) === 'object' ? findUnusualProperty(object) : undefined;
     if (key !== undefined)
       refuse(object, key, 'is an accessor or read-only, which cannot be restored: use an ordinary property');

@@ -95,7 +95,6 @@ export class Intake {
   #fillProperties(original: Properties, copy: Properties): void {
     const fault = describeIrregularity(original);
     if (fault !== undefined) this.refuse(fault);
-    if (Object.getOwnPropertySymbols(original).length > 0) this.refuse('a symbol as a key');
     if (Array.isArray(original) && isDense(original)) {
       for (let at = 0; at < original.length; at++) copy[at] = this.take(original[at], at);
     } else {
@@ -140,6 +139,7 @@ function createCopy(original: object): object {
 /** Describes an object or array that cannot be stored, whatever its values are. */
 export function describeIrregularity(object: object): string | undefined {
   if (hasDataPrototype(object)) return describeFault('a prototype', '__proto__');
+  if (Object.getOwnPropertySymbols(object).length > 0) return 'a symbol as a key';
   const isSparse = Array.isArray(object) && object.length >= MAX_VALUE_ITEMS && !isDense(object);
   return isSparse ? SPARSE_ARRAY : undefined;
 }

@@ -1,6 +1,7 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
 import { areEqualBytes, getBytes, hasDataPrototype, isSecret, normalizeNaN } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
+import { TableField } from '../api/table.js';
 import { isOrdinaryClass } from './private-fields.js';
 
 export type Properties = Record<PropertyKey, unknown>;
@@ -184,7 +185,8 @@ export class Checkpoint {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);
         this.#prototypes.set(object, prototype);
-        for (const value of copy.getValues()) if (isReference(value) && !isEvent(value)) objects.add(value);
+        for (const value of copy.getValues())
+          if (isReference(value) && !isEvent(value) && !(value instanceof TableField)) objects.add(value);
       }
     }
   }

@@ -91,14 +91,9 @@ export const getTable = (instance: object, name: string): TableField =>
 
 /** Makes the tables of a new instance constant, and invisible to snapshots and rollbacks. */
 export function hideTables(instance: object, names: readonly string[]): void {
-  for (const name of names) {
-    if (!Object.prototype.propertyIsEnumerable.call(instance, name)) continue;
-    const field = getTable(instance, name);
-    const set = (): never => {
-      throw new DecoraftError('InvalidArgument', `the table ${name} cannot be replaced; call its clear()`);
-    };
-    Object.defineProperty(instance, name, { get: () => field, set, enumerable: false, configurable: false });
-  }
+  // An accessor would turn each instance into a hash table, which is several times as large and slow.
+  for (const name of names)
+    Object.defineProperty(instance, name, { writable: false, enumerable: false, configurable: false });
 }
 
 /** Returns a value as a table would return it. Throws like `encodeRowValue`. */

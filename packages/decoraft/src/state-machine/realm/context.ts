@@ -43,6 +43,8 @@ export class CallContext implements ForbiddenScope {
   caller: QueryCaller | undefined;
   /** Finds the rows for the value of a field. */
   tables: { find(instance: object, field: object): object | undefined } | undefined;
+  /** Set if the code may only read, even if it has the tables of a running command. */
+  reader: { refuseTableWrite(field: object): never } | undefined;
 
   /** Takes the place of `structuredClone`, if the code may have proxies of the state. */
   clone: typeof structuredClone | undefined;

@@ -1,12 +1,14 @@
 /** Creates the `this` of queries, access rules and indexes: see `fields/read-only/read-only-run.ts`. */
-import { type OrderedKey, runUserCode } from '../../../base/index.js';
+import { runUserCode } from '../../../base/index.js';
 import { isEvent, type Notifier } from '../../api/event.js';
 import { constructOn, type StateMachine } from '../../api/machine.js';
-import { type AnyTable, TableField } from '../../api/table.js';
+import { TableField } from '../../api/table.js';
+import { getContext } from '../../realm/context.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { ALL_KEYS, type Properties } from '../../fields/object-graph.js';
 import { hasPrivateMethods } from '../../fields/private-fields.js';
 import { type ReadOnlyRun, runReadOnly } from '../../fields/read-only/read-only-run.js';
+import { getTable, listTables } from '../../fields/table-fields.js';
 import type { InstanceObserver } from '../live/reads.js';
 import { constructLike } from '../machines/definition.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -19,7 +21,7 @@ type ResultUnwrapper = Pick<ReadOnlyRun, 'unwrapResult'>;
 const WITHOUT_VIEWS: ResultUnwrapper = { unwrapResult: (result) => result };
 
 /**
- * Calls `read` with a view of the instance, perhaps several times. Throws like `runReadOnly`.
+ * Calls `read` with a view of the instance, perhaps several times. Needs a context of its own. Throws like `runReadOnly`.
  *
  * @param where Names the code in errors.
  */
@@ -34,6 +36,7 @@ export function readInstance<Result>(
   if (!isTransactional) return read(instance, WITHOUT_VIEWS);
   return runReadOnly({ where, observer: observer?.objects }, (run) => {
     const view = new InstanceView(instance, run, observer);
+    getContext().reader = view;
     try {
       return hasPrivateMethods(instance)
         ? withConstructedProxy(machine, view, (self) => read(self, run))
@@ -67,7 +70,8 @@ class InstanceView implements ProxyHandler<object> {
     const value = (instance as unknown as Properties)[name];
     if (value instanceof TableField) {
       run.lastTable = String(name);
-      return new TableView(value, () => run.refuse(`change the table this.${String(name)}`));
+      // Rows need no views: each read returns a frozen copy, and the store reports it to live queries.
+      return value;
     }
     if (isEvent(value))
       return (): Notifier<unknown> => ({ notify: () => run.refuse(`notify this.${String(name)}`) });
@@ -104,51 +108,17 @@ class InstanceView implements ProxyHandler<object> {
     return this.set(target, name);
   }
 
+  refuseTableWrite(field: object): never {
+    const name = listTables(this.instance).find((each) => getTable(this.instance, each) === field);
+    return this.run.refuse(name === undefined ? 'change a table' : `change the table this.${name}`);
+  }
+
   preventExtensions(): never {
     return this.run.refuse('freeze this');
   }
 
   setPrototypeOf(): never {
     return this.run.refuse('change this');
-  }
-}
-
-/** Rows need no views: each read returns a frozen copy, and the store reports it to live queries. */
-class TableView implements AnyTable {
-  readonly set: () => never;
-  readonly delete: () => never;
-  readonly clear: () => never;
-  readonly #table: AnyTable;
-
-  constructor(table: AnyTable, refuse: () => never) {
-    this.set = refuse;
-    this.delete = refuse;
-    this.clear = refuse;
-    this.#table = table;
-  }
-
-  get size(): number {
-    return this.#table.size;
-  }
-
-  get(key: OrderedKey): unknown {
-    return this.#table.get(key);
-  }
-
-  has(key: OrderedKey): boolean {
-    return this.#table.has(key);
-  }
-
-  range(range: Parameters<AnyTable['range']>[0]): ReturnType<AnyTable['range']> {
-    return this.#table.range(range);
-  }
-
-  page(range: Parameters<AnyTable['page']>[0]): ReturnType<AnyTable['page']> {
-    return this.#table.page(range);
-  }
-
-  index(name: string): ReturnType<AnyTable['index']> {
-    return this.#table.index(name);
   }
 }
 

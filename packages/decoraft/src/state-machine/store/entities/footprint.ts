@@ -1,11 +1,14 @@
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { weighCached } from '../../fields/memory.js';
+import { getTable } from '../../fields/table-fields.js';
 import type { EntityHeader } from './record.js';
 
 /** The heap of an empty entity: its instance and its bookkeeping. */
-const OVERHEAD_BYTES = 1_024;
-/** The field of a table, with its accessors. The rows are counted elsewhere. */
-const TABLE_BYTES = 896;
+const OVERHEAD_BYTES = 640;
+/** The field of a table, or the function of one of its indexes. The rows are counted elsewhere. */
+const TABLE_BYTES = 64;
+/** The buffer of a record, and its two views. */
+const RECORD_BYTES = 256;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
 const ENTRY_BYTES = 384;
@@ -37,11 +40,10 @@ export class Footprint {
   estimate({ header, machine, state }: Measured): number {
     if (this.#addedBytes > this.#measuredBytes) {
       this.#addedBytes = 0;
-      this.#measuredBytes =
-        OVERHEAD_BYTES + (machine ? weighCached(machine.instance) + TABLE_BYTES * machine.tables.length : 0);
+      this.#measuredBytes = OVERHEAD_BYTES + (machine ? weighInstance(machine) : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
-    const stateBytes = state?.buffer.byteLength ?? 0;
+    const stateBytes = state ? RECORD_BYTES + state.buffer.byteLength : 0;
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;
@@ -51,4 +53,11 @@ export class Footprint {
       this.#measuredBytes + entryBytes + meterBytes + this.#addedBytes + this.#argumentBytes + stateBytes
     );
   }
+}
+
+function weighInstance({ instance, tables }: RegisteredMachine): number {
+  let bytes = weighCached(Object.values(instance));
+  for (const name of tables)
+    bytes += TABLE_BYTES * (1 + Object.keys(getTable(instance, name).indexes).length);
+  return bytes;
 }

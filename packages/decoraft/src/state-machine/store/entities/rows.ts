@@ -20,7 +20,7 @@ import {
   USAGE,
   WAKE_FAILURE,
 } from '../keys.js';
-import { type EntityHeader, getNextDueMs } from './record.js';
+import { type EntityHeader, getNextDueMs, NONE } from './record.js';
 import { compareUsage } from './meter.js';
 import type { Usage } from '../../replica/common/shortage.js';
 
@@ -31,12 +31,14 @@ export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'meter' | 'sessions
 export const NOT_INDEXED: Indexed = {
   failedBehaviour: 0,
   meter: undefined,
-  sessions: [],
-  timers: [],
+  sessions: NONE,
+  timers: NONE,
 };
 
 export function toIndexed({ failedBehaviour, meter, sessions, timers }: EntityHeader): Indexed {
-  return { failedBehaviour, meter, sessions, timers };
+  // Most entities have none of these, and share one object.
+  const isIndexed = meter || failedBehaviour !== 0 || sessions.length + timers.length > 0;
+  return isIndexed ? { failedBehaviour, meter, sessions, timers } : NOT_INDEXED;
 }
 
 /** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
