@@ -112,7 +112,7 @@ it('no command adds more to the weight of a state than it reports', { tags: 'sam
     const replica = createReplica(Object.assign(new Plain(), { isExotic: seed % 3 === 0 }));
     const [log, machine] = [new Log([replica]), replica.machines.find(machineId('machine'))!.active];
     let maxBytes = 0;
-    Object.assign(machine, { onGrowth: (bytes: number) => (maxBytes += bytes) });
+    Object.assign(machine, { footprint: { grow: (bytes: number) => (maxBytes += bytes) } });
     for (let at = 0; at < 8; at++) {
       maxBytes = weighState(getFields(machine));
       log.call('command', 'run', seed * 8 + at, NEVER);

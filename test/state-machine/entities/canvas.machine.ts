@@ -9,7 +9,7 @@ export class Canvas extends StateMachine {
   @cmd add(kind: string): void {
     if (kind === 'text') this.layers.push('.'.repeat(SIZE));
     if (kind === 'bytes') this.layers.push(new Uint8Array(SIZE));
-    if (kind === 'numbers') this.layers.push(Array.from({ length: SIZE / 20 }, () => 0.5));
+    if (kind === 'numbers') this.layers.push(Array.from({ length: SIZE / 16 }, () => 0.5));
     if (kind === 'timer') this.schedule(60_000, 'add', '.'.repeat(SIZE));
   }
 

@@ -342,7 +342,9 @@ const LONE_SURROGATES = /\p{Surrogate}/gu;
 /** Whether the text has no lone surrogates. Only such text can be encoded as UTF-8. */
 export function isWellFormed(text: string): boolean {
   // The built-in function does not even read Latin-1 text. Older browsers lack it.
-  return (text as { isWellFormed?(): boolean }).isWellFormed?.() ?? !LONE_SURROGATE.test(text);
+  return (
+    (String.prototype as { isWellFormed?(): boolean }).isWellFormed?.call(text) ?? !LONE_SURROGATE.test(text)
+  );
 }
 
 /** Replaces each lone surrogate by U+FFFD. */

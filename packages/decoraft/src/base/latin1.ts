@@ -1,8 +1,12 @@
 /** Bytes converted to text at once. Each byte becomes an argument, and engines limit their number. */
 const CHUNK_BYTES = 4_096;
+/** Beyond this length, the native conversion of Node.js is faster. Browsers lack it. */
+const SHORT_BYTES = 64;
 
 /** Returns a text with one character per byte. */
 export function bytesToKey(bytes: Uint8Array): string {
+  if (bytes.length > SHORT_BYTES && typeof Buffer === 'function')
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
   // Spreading would use the iterator, which is far slower.
   if (bytes.length <= CHUNK_BYTES) return Reflect.apply(String.fromCharCode, undefined, bytes);
   const chunks: string[] = [];

@@ -17,6 +17,7 @@
  * - `memory-database.ts`: the engine without a disk.
  */
 export { CacheBudget, CacheItem } from './cache-budget.js';
+export { type CompactBytes, compactBytes, expandBytes } from './compact-bytes.js';
 export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
 export { GroupRows, type MachineRows } from './group-rows.js';
 export { Intervals } from './intervals.js';

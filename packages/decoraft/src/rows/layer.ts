@@ -1,5 +1,6 @@
 import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
 import { createSortedMap, scanMap, type SortedMap } from './memory-database.js';
+import type { CompactBytes } from './compact-bytes.js';
 import type { RowDigest, RowTotals } from './totals.js';
 
 /** The memory of a change, without its key and value. */
@@ -10,7 +11,7 @@ export const BATCH_BYTES = 2 ** 17;
 /** The source of a row that is {@link DeferredRow deferred}. It keeps the old version, so that no write reads that. */
 export interface RowSource {
   /** The value of the row, or its share in the totals; `undefined` if it does not exist. The store updates it. */
-  stored: Uint8Array | RowDigest | undefined;
+  stored: CompactBytes | RowDigest | undefined;
   encodeRow(): Uint8Array;
 }
 

@@ -14,8 +14,9 @@
  * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
  * which scans ignore. So a row may be in two pages.
  */
-import { bytesToKey, getCharCode, type RowKey, type RowRange } from '../base/index.js';
+import type { RowKey, RowRange } from '../base/index.js';
 import { type CacheBudget, CacheItem } from './cache-budget.js';
+import { type CompactBytes, compactBytes, expandBytes } from './compact-bytes.js';
 import { MACHINE_PREFIX_BYTES } from './keys.js';
 import { weigh } from './layer.js';
 import { createSortedMap } from './memory-database.js';
@@ -27,12 +28,6 @@ const PAGE_BYTES = 320;
 const MAX_PAGE_BYTES = 32 * 2 ** 10;
 /** A Map cannot grow beyond twice this size. */
 const MAX_SINGLES = 2 ** 23;
-/** Values up to this size are kept as strings. A typed array would add about 200 bytes, and work for each collection. */
-const MAX_STRING_BYTES = 1_024;
-const SLAB_BYTES = 64 * 2 ** 10;
-
-/** For the bytes of those strings. In the slabs of `ByteWriter`, each buffered write would keep the reads around it. */
-let slab = { buffer: new ArrayBuffer(SLAB_BYTES), used: 0 };
 
 /** Builds the form in which one kind of row is fastest to use. */
 export interface RowDecoder<Decoded extends object> {
@@ -60,7 +55,7 @@ export class CachedRow implements MachineRow {
   readonly weight: number;
   /** The estimated memory. */
   bytes: number;
-  #value: Uint8Array | string;
+  #value: CompactBytes;
   #page: Page | undefined;
   #decoded: object | 'unused' | 'used-once' = 'unused';
 
@@ -76,8 +71,7 @@ export class CachedRow implements MachineRow {
   }
 
   get value(): Uint8Array {
-    const value = this.#value;
-    return typeof value === 'string' ? copyToSlab(value) : value;
+    return expandBytes(this.#value);
   }
 
   findDecoded<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined {
@@ -96,10 +90,7 @@ export class CachedRow implements MachineRow {
   }
 
   moveTo(page: Page): void {
-    const value = this.#value;
-    // A copy, because a view would keep a larger buffer.
-    if (!this.#page && typeof value !== 'string')
-      this.#value = value.length <= MAX_STRING_BYTES ? bytesToKey(value) : value.slice();
+    if (!this.#page) this.#value = compactBytes(this.value);
     this.#page = page;
   }
 }
@@ -274,14 +265,6 @@ export class RowCache {
     }
     return range;
   }
-}
-
-function copyToSlab(value: string): Uint8Array {
-  if (slab.used + value.length > SLAB_BYTES) slab = { buffer: new ArrayBuffer(SLAB_BYTES), used: 0 };
-  const bytes = new Uint8Array(slab.buffer, slab.used, value.length);
-  slab.used += value.length;
-  for (let at = 0, { length } = value; at < length; at++) bytes[at] = getCharCode(value, at);
-  return bytes;
 }
 
 const weighRows = (rows: readonly CachedRow[]): number => rows.reduce((sum, { bytes }) => sum + bytes, 0);

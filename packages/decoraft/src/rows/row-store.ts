@@ -10,6 +10,7 @@ import {
   type RowRange,
 } from '../base/index.js';
 import type { CacheBudget } from './cache-budget.js';
+import { expandBytes } from './compact-bytes.js';
 import { BATCH_BYTES, type DeferredRow, Layer, type RowSource, weigh } from './layer.js';
 import { RowCache } from './row-cache.js';
 import { digestRow, type RowDigest, RowTotals } from './totals.js';
@@ -83,7 +84,8 @@ export class RowStore {
   defer(key: RowKey, source: RowSource): DeferredRow {
     const { stored } = source;
     source.stored = undefined;
-    if (stored) this.totals.add(stored instanceof Uint8Array ? digestRow(key, stored) : stored, -1);
+    const isValue = typeof stored === 'string' || stored instanceof Uint8Array;
+    if (stored !== undefined) this.totals.add(isValue ? digestRow(key, expandBytes(stored)) : stored, -1);
     // An empty row lists the key meanwhile.
     else this.#top.set(key, NO_BYTES);
     const row: DeferredRow = {

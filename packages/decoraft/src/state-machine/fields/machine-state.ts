@@ -59,7 +59,7 @@ export interface NamedMachine extends BugSource {
   readonly instance: StateMachine;
   readonly pending: PendingFields;
   /** Receives the most that a command may have added to the memory of the fields; Infinity if unknown. */
-  readonly onGrowth?: ((bytes: number) => void) | undefined;
+  readonly footprint?: { grow(bytes: number): void } | undefined;
 }
 
 /**

@@ -301,7 +301,7 @@ export class UndoLog implements Owner {
   commit(): void {
     this.#hasEnded = true;
     for (const change of this.#deferred) change();
-    this.#machine.onGrowth?.(this.#intake.bytes);
+    this.#machine.footprint?.grow(this.#intake.bytes);
   }
 
   #noteFieldWrites(names: readonly string[]): void {

@@ -85,7 +85,7 @@ export class CheckpointedFields implements ProtectedFields {
     if (writes) writes.isComplete = false;
     views?.settle();
     meter?.beforeCheckpoint();
-    machine.onGrowth?.(Infinity);
+    machine.footprint?.grow(Infinity);
     this.#machine = machine;
     this.#checkpoint = new Checkpoint(machine.instance);
     rethrowFault();

@@ -46,7 +46,7 @@ export interface CallTable {
 }
 
 /** A validated machine, with everything needed to call it. */
-export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowth'> {
+export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'footprint'> {
   readonly id: MachineId;
   readonly name: string;
   readonly instance: StateMachine;
@@ -103,7 +103,7 @@ export function copyMachine<Changes extends object>(
     roles: machine.roles,
     inputs: machine.inputs,
     onBug: machine.onBug,
-    onGrowth: machine.onGrowth,
+    footprint: machine.footprint,
   };
   return Object.assign(copy, changes);
 }

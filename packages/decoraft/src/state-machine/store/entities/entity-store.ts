@@ -256,7 +256,7 @@ export class EntityStore {
       this.#count((header.version = version), 1);
     }
     if (!entity.exists) this.#create(entity);
-    entity.state = undefined;
+    entity.record = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
     header.changedAt = this.#options.getIndex();
@@ -502,7 +502,6 @@ export class EntityStore {
       reportBug({ ...machine.active, key: entity.key }, 'constructor', thrown);
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
-    entity.footprint.grow(Infinity);
     if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
   }
 

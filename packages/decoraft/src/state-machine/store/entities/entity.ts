@@ -1,6 +1,13 @@
 import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
-import { CacheItem, type DeferredRow, type RowSource } from '../../../rows/index.js';
+import {
+  CacheItem,
+  type CompactBytes,
+  compactBytes,
+  expandBytes,
+  type DeferredRow,
+  type RowSource,
+} from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
@@ -37,8 +44,8 @@ interface Store extends SemanticsSource {
 export class Entity extends CacheItem implements RowSource, TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
-  /** The encoded fields, at `header.version`; `undefined` after a command. */
-  state: Uint8Array | undefined;
+  /** A record that ends with the current {@link state}. Its header may be outdated. */
+  record: CompactBytes | undefined;
   /**
    * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
    * record.
@@ -57,16 +64,14 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
   /** The header as the indexes show it. */
   indexed: Indexed;
   readonly #store: Store;
-  /** Key and state at the last {@link measure}, plus all that was stored since. Differs between replicas. */
-  #maxBytes = Infinity;
+  #stateBytes = 0;
 
   /** @param record `undefined` for an entity that does not exist. */
   constructor(store: Store, key: string, record: Uint8Array | undefined) {
     super();
-    // A copy, because a view would keep a larger buffer.
-    const bytes = record && new Uint8Array(record);
-    const stored = bytes && decodeRecord(bytes);
-    this.stored = bytes;
+    const stored = record && decodeRecord(record);
+    this.record = record && compactBytes(record);
+    this.stored = this.record;
     this.#store = store;
     this.key = key;
     this.header = stored?.header ?? {
@@ -84,9 +89,14 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
       awaitedLink: undefined,
       entries: NONE,
     };
-    this.state = stored?.state;
+    this.#stateBytes = stored?.state.length ?? 0;
     this.exists = stored !== undefined;
     this.indexed = toIndexed(this.header);
+  }
+
+  /** The encoded fields, at `header.version`; `undefined` after a command. */
+  get state(): Uint8Array | undefined {
+    return this.record === undefined ? undefined : expandBytes(this.record).subarray(-this.#stateBytes);
   }
 
   get declaredOwner(): string | undefined {
@@ -122,13 +132,16 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
 
   /** Sets {@link state}, so that dropping the instance undoes the next command. The record stays the same. */
   keepState(): void {
-    this.state ??= decodeRecord(this.encode()).state;
+    if (this.record !== undefined) return;
+    const record = this.encode();
+    this.#stateBytes = decodeRecord(record).state.length;
+    this.record = compactBytes(record);
   }
 
   /** Returns the size of the key and the state of the awake entity. */
   measure(): number {
-    this.#maxBytes = this.key.length + weighState([getFields(this.machine!)]);
-    return this.#maxBytes;
+    this.footprint.maxStateBytes = this.key.length + weighState([getFields(this.machine!)]);
+    return this.footprint.maxStateBytes;
   }
 
   /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
@@ -136,7 +149,7 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     const { pending } = this.machine!;
     // The undo log does not count an object that moves into the state from another field.
     const isBounded = pending.names.size === 0;
-    return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
+    return (!isBounded || this.footprint.maxStateBytes > bytes) && this.measure() > bytes;
   }
 
   /**
@@ -155,11 +168,6 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     );
   }
 
-  readonly #grow = (bytes: number): void => {
-    this.#maxBytes += bytes;
-    this.footprint.grow(bytes);
-  };
-
   #encodeFields(machine: RegisteredMachine): StoredFields {
     const { instance, name, pending } = machine;
     const state = encodeMachineState({ instance, pending, name: `${name}['${this.key}']` });
@@ -171,13 +179,13 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     fields?: StoredFields,
     steps: readonly MigrationStep[] = [],
   ): RegisteredMachine {
-    const { key } = this;
+    const { footprint, key } = this;
     const type = active.instance.constructor as new () => StateMachine;
     const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
-    const machine = copyMachine(active, { instance, key, pending, timerStore: this, onGrowth: this.#grow });
-    this.#maxBytes = Infinity;
+    const machine = copyMachine(active, { instance, key, pending, timerStore: this, footprint });
+    this.footprint.grow(Infinity);
     setKey(instance, key);
     hideTables(instance, active.tables);
     // The initial values may be constants of the program, so they need copies, unless stored fields replace them all.

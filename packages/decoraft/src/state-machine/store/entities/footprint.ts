@@ -1,14 +1,15 @@
+import type { CompactBytes } from '../../../rows/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { weighCached } from '../../fields/memory.js';
 import { getTable } from '../../fields/table-fields.js';
 import type { EntityHeader } from './record.js';
 
 /** The heap of an empty entity: its instance and its bookkeeping. */
-const OVERHEAD_BYTES = 640;
+const OVERHEAD_BYTES = 704;
 /** The field of a table, or the function of one of its indexes. The rows are counted elsewhere. */
 const TABLE_BYTES = 64;
-/** The buffer of a record, and its two views. */
-const RECORD_BYTES = 256;
+/** The place of a changed entity among the deferred rows. */
+const UNSAVED_BYTES = 320;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
 const ENTRY_BYTES = 384;
@@ -16,7 +17,7 @@ const ENTRY_BYTES = 384;
 interface Measured {
   readonly header: EntityHeader;
   readonly machine: RegisteredMachine | undefined;
-  readonly state: Uint8Array | undefined;
+  readonly record: CompactBytes | undefined;
 }
 
 /**
@@ -24,12 +25,15 @@ interface Measured {
  * may have doubled, so a command costs in proportion to what it stores.
  */
 export class Footprint {
+  /** At least the result of `Entity.measure`, which sets it. Differs between replicas. */
+  maxStateBytes = Infinity;
   #measuredBytes = 0;
   #addedBytes = Infinity;
   /** No measurement shows that a part of a string keeps the whole argument. Only sleep frees those. */
   #argumentBytes = 0;
 
   grow(bytes: number): void {
+    this.maxStateBytes += bytes;
     this.#addedBytes += bytes;
   }
 
@@ -37,13 +41,13 @@ export class Footprint {
     this.#argumentBytes += bytes;
   }
 
-  estimate({ header, machine, state }: Measured): number {
+  estimate({ header, machine, record }: Measured): number {
     if (this.#addedBytes > this.#measuredBytes) {
       this.#addedBytes = 0;
       this.#measuredBytes = OVERHEAD_BYTES + (machine ? weighInstance(machine) : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
-    const stateBytes = state ? RECORD_BYTES + state.buffer.byteLength : 0;
+    const stateBytes = record?.length ?? UNSAVED_BYTES;
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;

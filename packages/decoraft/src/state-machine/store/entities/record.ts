@@ -93,7 +93,7 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   return writer.raw(state).finish();
 }
 
-/** The result shares memory with `bytes`. @throws DecoraftError For invalid bytes. */
+/** The state shares memory with `bytes`. @throws DecoraftError For invalid bytes. */
 export function decodeRecord(bytes: Uint8Array): EntityRecord {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
@@ -146,7 +146,8 @@ function readTimer(reader: ByteReader): EntityTimer {
     id: reader.u53() as TimerId,
     dueMs: reader.f64(),
     operation: reader.u32() as OperationId,
-    args: reader.bytes(),
+    // A copy, because a view would keep a larger buffer.
+    args: new Uint8Array(reader.bytes()),
     ...readCaller(reader),
   };
 }
