@@ -125,6 +125,15 @@ describe('a machine whose state cannot be stored is rejected at registration', (
     ).toThrow('InvalidArgument: things.cache.entries[0] holds an instance of WeakMap');
   });
 
+  it('a value whose copy would behave differently', () => {
+    refused(
+      class extends StateMachine {
+        whole = new Uint8Array(8);
+        half = this.whole.subarray(4);
+      },
+    ).toThrow('things.whole shares memory with another part of the state');
+  });
+
   it('a field that hides a method, an accessor, a symbol, a frozen machine', () => {
     class Base extends StateMachine {
       act(): void {}

@@ -236,4 +236,32 @@ export const TABLES: readonly Mutation[] = [
     replace: '',
     test: 'test/state-machine/tables/cache.test.ts',
   },
+  {
+    name: 'tables: code that may only read reaches the writing methods',
+    file: 'packages/decoraft/src/state-machine/api/table.ts',
+    find: 'getContext().reader?.refuseTableWrite(this);',
+    replace: '',
+    test: 'test/state-machine/tables/tables.test.ts',
+  },
+  {
+    name: 'tables: a row takes objects that a field refuses',
+    file: 'packages/decoraft/src/state-machine/fields/encoder.ts',
+    find: 'this.#checkRow(describeIrregularity(image));',
+    replace: 'describeIrregularity(image);',
+    test: 'packages/decoraft/test/state-machine/encoder.test.ts',
+  },
+  {
+    name: 'values: an initial state may change when it is copied',
+    file: 'packages/decoraft/src/state-machine/replica/machines/registration.ts',
+    find: 'assertCopiesAlike(getFields(named), name);',
+    replace: '',
+    test: 'packages/decoraft/test/state-machine/machine-state.test.ts',
+  },
+  {
+    name: 'values: a cache does not count the holes of arrays',
+    file: 'packages/decoraft/src/state-machine/fields/memory.ts',
+    find: 'return bytes + holeBytes;',
+    replace: 'return bytes;',
+    test: 'packages/decoraft/test/state-machine/memory.test.ts',
+  },
 ];

@@ -11,16 +11,16 @@ export const Canvas: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8141e4cd4f06',
+    id: '454938d76f18',
     release: 1,
     fingerprint: {
-      'command add': '4164d011f950',
+      'command add': '6114a089dd29',
       'field layers': '17b5f9153100',
       hooks: 'd08928d98354',
     },
   },
   sources: {
-    '../canvas.machine.ts': 'c1a93b62',
+    '../canvas.machine.ts': '179a32be',
   },
 });
 export type Canvas = Source;

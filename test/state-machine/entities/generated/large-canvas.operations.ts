@@ -12,17 +12,17 @@ export const LargeCanvas: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'bf7e4c86f12f',
+    id: 'c8032bdbc0f2',
     release: 1,
     fingerprint: {
-      'command add': '4164d011f950',
+      'command add': '6114a089dd29',
       'field layers': '17b5f9153100',
       'field preview': 'adc3bbe9888e',
       hooks: 'd08928d98354',
     },
   },
   sources: {
-    '../canvas.machine.ts': 'c1a93b62',
+    '../canvas.machine.ts': '179a32be',
   },
 });
 export type LargeCanvas = Source;

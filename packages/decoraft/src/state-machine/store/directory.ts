@@ -7,6 +7,7 @@ import { readMany } from '../../protocol/index.js';
 import {
   type CacheBudget,
   CacheItem,
+  compactBytes,
   type DeferredRow,
   type MachineRows,
   type RowSource,
@@ -153,7 +154,7 @@ export class Directories {
     const stored = this.#rows.get(owner);
     const item = new CachedDirectory(this, key, decodeDirectory(owner, stored));
     // A copy, because a view would keep a larger buffer.
-    item.stored = stored && new Uint8Array(stored);
+    item.stored = stored && compactBytes(stored);
     return item;
   }
 

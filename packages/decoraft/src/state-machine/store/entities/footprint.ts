@@ -12,7 +12,7 @@ const TABLE_BYTES = 64;
 const UNSAVED_BYTES = 320;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
-const ENTRY_BYTES = 384;
+const ENTRY_BYTES = 192;
 
 interface Measured {
   readonly header: EntityHeader;
