@@ -22,13 +22,16 @@ export function useWorkspace(): void {
   afterEach(() => void vi.unstubAllGlobals().unstubAllEnvs());
 }
 
-/** Starts an empty cluster, to which the following commands go. */
-export async function startCluster(create: () => { machines: Record<string, StateMachine> }) {
+/** Starts a cluster, to which the following commands go. */
+export async function startCluster(
+  create: () => { machines: Record<string, StateMachine> },
+  dataDir = ':memory:',
+) {
   vi.stubGlobal('createCode', create);
   const peers = await freePeers(['a']);
   const logged: string[] = [];
   const logger = { log: (_level: string, message: string) => void logged.push(message) };
-  const options = { id: 'a', peers, secret, dataDir: ':memory:', logger, handleSignals: false };
+  const options = { id: 'a', peers, secret, dataDir, logger, handleSignals: false };
   const node = await startNode({ ...options, ...create(), settings: { electionTicks: 3 } });
   const client = await connect([peers['a']!], { secret, sessionTimeoutMs: 60_000 });
   onTestFinished(() => client.close().then(() => node.close()));

@@ -12,12 +12,15 @@ export interface Decimal {
 }
 
 export const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?/gis;
+/** A fraction, an exponent or 16 digits. May also match within a text. */
+const END_OF_UNSAFE_NUMBER = /\d(?:\.\d+|e[+-]?\d+|\d{15})\s*(?:[,\]}]|$)/i;
 const ARRAY_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}]|[^{},"\s](?:[^{},"]*[^{},"\s])?/gs;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const TIME = /^([+-]?\d+-\d\d-\d\d)[ T]([\d:.]+) ?(?:(Z|UTC)|([+-])(\d\d)(?::?(\d\d))?(?::(\d\d))?)?$/i;
 
 /** Like `JSON.parse`, but a number that it might change becomes a {@link Decimal}. Returns `undefined` for other texts. */
 export function parseExactJson(text: string): unknown {
+  if (!END_OF_UNSAFE_NUMBER.test(text)) return tryParseJson(text);
   return tryParseJson(
     text.replaceAll(TEXT_OR_NUMBER, (token) => (isSafeToken(token) ? token : `{"$decimal":"${token}"}`)),
   );
@@ -95,11 +98,13 @@ const takesNull = ({ kinds }: DeclaredType): boolean =>
 
 /** A struct of SQL has NULL where an object lacks the property. */
 function adaptProperties(object: object, type: DeclaredType): object {
-  return Object.fromEntries(
-    Object.entries(object)
-      .filter(([name, part]) => part !== null || takesNull(type.ofProperty(name)))
-      .map(([name, part]) => [name, adaptValue(part, type.ofProperty(name))]),
-  );
+  const copy: Record<string, unknown> = { ...object };
+  for (const name of Object.keys(copy)) {
+    const partType = type.ofProperty(name);
+    if (copy[name] === null && !takesNull(partType)) delete copy[name];
+    else copy[name] = adaptValue(copy[name], partType);
+  }
+  return copy;
 }
 
 function adaptEntries(entries: readonly unknown[], type: DeclaredType): readonly unknown[] {
@@ -142,6 +147,7 @@ function adaptNumber(digits: string, type: DeclaredType): unknown {
 
 /** Whether the number has all the digits of its text. So 0.1 is exact, although no binary fraction equals it. */
 function isExact(text: string, number: number): boolean {
+  if (text === String(number)) return true;
   const given = getSignificantDigits(text);
   if (given === getSignificantDigits(String(number))) return true;
   // Some programs print 17 digits, even if fewer identify the number.

@@ -167,9 +167,12 @@ export class DumpSource implements Source {
     const timers = new Map<string, DumpedTimer[]>();
     let spareId = FIRST_SPARE_TIMER_ID;
     for await (const row of file ? readRows(pass, file) : []) {
-      const { [COLUMN.group]: _group, ...cells } = row.cells;
+      const { cells } = row;
       if (cells['machine'] !== fields.dumped.table.machine) continue;
-      const read = pass.attempt(row.place, () => TIMERS.read(cells) as Record<string, unknown>);
+      const read = pass.attempt(
+        row.place,
+        () => TIMERS.read(cells, [COLUMN.group]) as Record<string, unknown>,
+      );
       if (!read) continue;
       const { args, command, due, id = spareId++, principal } = read;
       const timer = { id, dueMs: Number(due), command, args, principal } as ImportedTimer;

@@ -1,5 +1,4 @@
 /** Reads a file of JSON Lines, and turns each of its rows into the fields of an instance, or into a row of a table. */
-import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import {
   checkEntityKey,
   DEFAULT_GROUP,
@@ -15,13 +14,13 @@ import {
   type Cells,
   checkImportedData,
   COLUMN,
-  type DeclaredType,
   Layout,
   type Program,
   readCell,
+  readJson,
+  type ReadValue,
   type TableDescription,
   type toActivatedOperations,
-  UNDECLARED,
 } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
 import { UsageError } from '../command.js';
@@ -208,12 +207,23 @@ async function inferVersion(
   return versions.length === 1 ? versions[0] : undefined;
 }
 
+const readForeignValue: ReadValue = (cell, type) => readJson(adaptValue(cell, type), type);
+
+const VALUE_READERS: Record<ImportFile['format'], ReadValue> = {
+  dump: readJson,
+  json: readForeignValue,
+  select: readForeignValue,
+  csv: (cell, type) => readJson(adaptCsvCell(cell, type), type),
+};
+
 export class RowReader {
   readonly #file: ImportFile;
   readonly #field: string | undefined;
   readonly #target: Target;
   readonly #layout: Layout;
   readonly #keyColumn: string;
+  /** Such a column is only stored if the class has a field of its name. */
+  readonly #addressColumns: string[] = [COLUMN.group, COLUMN.owner];
 
   /** @throws UsageError if the types have no such table. */
   constructor(
@@ -230,6 +240,8 @@ export class RowReader {
     this.#target = target;
     this.#layout = layout;
     this.#keyColumn = keyColumn;
+    if (target.hasKeys) this.#addressColumns.push(keyColumn);
+    if (layout.rowKey) this.#addressColumns.push(COLUMN.row);
   }
 
   /** Throws an error that names the column. Does not check the types. */
@@ -237,7 +249,7 @@ export class RowReader {
     const field = this.#field;
     const target = this.#target;
     const key = target.hasKeys ? this.#readKey(cells) : '';
-    const value = this.#layout.read(this.#selectValueCells(cells));
+    const value = this.#layout.read(cells, this.#addressColumns, VALUE_READERS[this.#file.format]);
     const owner = readText(cells, COLUMN.owner);
     const data: ImportedData =
       field === undefined
@@ -270,35 +282,7 @@ export class RowReader {
     const type = this.#layout.rowKey!;
     if (cells[row] === undefined)
       throw new Error(`${row}: is missing; name the key of the row in --sql, as in: select id as ${row}`);
-    return readCell(row, this.#adapt(row, cells[row], type), type);
-  }
-
-  /** A column with a key is also stored, if the class has a field of its name. */
-  #selectValueCells(cells: Cells): Cells {
-    const { columns, rowKey } = this.#layout;
-    const addressColumns = [
-      COLUMN.group,
-      COLUMN.owner,
-      this.#target.hasKeys && this.#keyColumn,
-      rowKey && COLUMN.row,
-    ];
-    const own = Object.entries(cells).filter(
-      ([column]) => columns.has(column) || !addressColumns.includes(column),
-    );
-    return Object.fromEntries(
-      own.map(([column, cell]) => [column, this.#adapt(column, cell, columns.get(column))]),
-    );
-  }
-
-  /** Returns a cell as a dump would have it. */
-  #adapt(column: string, cell: unknown, type: DeclaredType = UNDECLARED): unknown {
-    const { format } = this.#file;
-    if (format === 'dump') return cell;
-    try {
-      return format === 'csv' ? adaptCsvCell(cell, type) : adaptValue(cell, type);
-    } catch (cause) {
-      throw new Error(`${column}: ${getErrorMessageWithoutCode(cause)}`, { cause });
-    }
+    return readCell(cells, row, type, VALUE_READERS[this.#file.format]);
   }
 }
 

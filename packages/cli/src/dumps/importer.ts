@@ -66,7 +66,7 @@ export class Importer {
     for await (const { data, key, place, target } of source.read(this.#createPass('checking'))) {
       if (data.kind === 'part' && data.link !== undefined) continue;
       if (data.kind === 'rows' && !this.#keptKeys.has(target)) this.#keptKeys.set(target, new Set());
-      const id = toJson([target.group, key, data.kind === 'rows' && data.rows[0]![0]]);
+      const id = `${target.group} ${data.kind === 'rows' ? toJson([key, data.rows[0]![0]]) : key}`;
       const first = firstPlaces.get(id);
       if (first !== undefined)
         this.#addProblem(place, `has the same key as ${first}; remove one, or choose another key`);

@@ -253,18 +253,22 @@ function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
   return typeof json === 'string' ? fromText(json, kind) : json;
 }
 
+const DATE_TEXT = /^((?:\d{4}|[+-]\d{6})-(?:0[1-9]|1[0-2])-(\d\d))(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i;
+
 /** Returns the text itself if it is not a value of that kind. */
 export function fromText(text: string, kind: string): unknown {
   if (kind === 'bigint' && BIGINT_TEXT.test(text)) return BigInt(text);
   if (kind === 'number' && /^-?Infinity$/.test(text)) return Number(text);
-  if (kind === 'date' && isDateText(text)) return new Date(text);
+  if (kind === 'date') return parseDate(text) ?? text;
   if (kind !== 'bytes') return text;
   const isBase64 = text.length % 4 === 0 && /^[a-z\d+/]*={0,2}$/i.test(text) && btoa(atob(text)) === text;
   return isBase64 ? keyToBytes(atob(text)) : text;
 }
 
-/** A day, or a time with its offset (RFC 3339). `Date` would accept 30 February, and use the zone of the node. */
-function isDateText(text: string): boolean {
-  const day = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i.exec(text)?.[1];
-  return day !== undefined && !Number.isNaN(Date.parse(text)) && new Date(day).toJSON()?.startsWith(day);
+/** Reads a day, or a time with its offset (RFC 3339). `Date` would accept 30 February, and use the zone of the node. */
+function parseDate(text: string): Date | undefined {
+  const [, day, dayOfMonth] = DATE_TEXT.exec(text) ?? [];
+  const isRealDay = day !== undefined && new Date(day).getUTCDate() === Number(dayOfMonth);
+  const timeMs = isRealDay ? Date.parse(text) : NaN;
+  return Number.isNaN(timeMs) ? undefined : new Date(timeMs);
 }

@@ -58,11 +58,19 @@ export { findMisfit } from './survivor.js';
 export { hasErasures, type RestoredErasures } from './erase-again.js';
 export type { CopyOptions } from './dump/cluster-copy.js';
 export { type DumpOptions, type DumpResult, TIMERS, TIMERS_TABLE } from './dump/dump.js';
-export { type Cells, COLUMN, type ColumnType, getColumnType, Layout, readCell } from './dump/layout.js';
+export {
+  type Cells,
+  COLUMN,
+  type ColumnType,
+  getColumnType,
+  Layout,
+  readCell,
+  type ReadValue,
+} from './dump/layout.js';
 export type { ImportMigration } from './dump/migration.js';
 export type { ImportDestination } from './dump/rehearsal.js';
 export { isMissing, type TableDescription, toUniqueName } from './dump/tables.js';
-export { DeclaredType, findTag, UNDECLARED } from './dump/values.js';
+export { DeclaredType, findTag, readJson } from './dump/values.js';
 // The command line copies the states that it compares and prints, and checks and encodes those that it imports.
 export {
   checkImportedData,

@@ -4,6 +4,7 @@ const SOURCE = 'packages/decoraft/src';
 const COMMANDS = 'test/replay/dump/commands.slow.test.ts';
 const IMPORT_DUMP = 'test/replay/dump/import-dump.slow.test.ts';
 const IMPORT_SELECT = 'test/replay/dump/import-select.slow.test.ts';
+const RECORDS = 'test/replay/dump/records.slow.test.ts';
 
 export const DUMPS: readonly Mutation[] = [
   {
@@ -149,6 +150,22 @@ export const DUMPS: readonly Mutation[] = [
     replace: '= revealsSecrets || true;',
     test: COMMANDS,
     title: 'brings random values',
+  },
+  {
+    name: 'dump: an outdated record is not migrated',
+    file: `${SOURCE}/state-machine/store/entities/read-record.ts`,
+    find: 'header.version !== store.version',
+    replace: 'header.version > store.version',
+    test: RECORDS,
+    title: 'migrates an outdated record',
+  },
+  {
+    name: 'dump: a scan of records misses the changes in the cache',
+    file: `${SOURCE}/state-machine/store/entities/entity-store.ts`,
+    find: 'isStale[at] ?',
+    replace: 'isStale[at] && listed.length === 0 ?',
+    test: RECORDS,
+    title: 'follow the last snapshot',
   },
   {
     name: 'dump: an older backup shows erased data',

@@ -3,6 +3,7 @@
  *
  * Turns a backup into tables that other programs can read. It runs on the operator's computer, with the user's
  * classes, so each entity appears as its queries would see it: migrated, and with the initial values of new fields.
+ * Only outdated records and rows run code of those classes.
  *
  * - `cluster-copy.ts` opens one consistent moment of all groups.
  * - This file visits its machines, timers and messages.
@@ -28,10 +29,11 @@ import { decodeValue } from '../../rpc/index.js';
 import { describeState, listLetters } from '../../state-machine/features/erasure/index.js';
 import {
   decodeState,
-  encodeMachineState,
   findWriteObstacle,
   getFields,
+  type InstanceData,
   type Message,
+  readEntityData,
   type RegisteredMachine,
   type Replica,
 } from '../../state-machine/index.js';
@@ -89,6 +91,8 @@ interface Visited {
   readonly group: string;
   readonly machine: RegisteredMachine;
   readonly fields: DumpTable | undefined;
+  /** See {@link listGrowingMaps}. */
+  readonly maps: readonly string[];
   /** By the name of the field. */
   readonly rows: ReadonlyMap<string, DumpTable | undefined>;
 }
@@ -204,7 +208,7 @@ class Dumper {
       const layout = (schemas && Layout.ofRows(schemas, field)) ?? new Layout(UNDECLARED, UNDECLARED);
       return [field, this.#open({ ...request, field, layout })] as const;
     });
-    return { replica, group, machine, fields, rows: new Map(rows) };
+    return { replica, group, machine, fields, maps, rows: new Map(rows) };
   }
 
   #open(request: TableRequest): DumpTable | undefined {
@@ -229,7 +233,7 @@ class Dumper {
     };
     this.#visitedCount = 0;
     for (let hasMore = tables.length > 0; hasMore;) {
-      // Constructors and migrations are the user's code, and need a time limit.
+      // Migrations are the user's code, and need a time limit.
       hasMore = replica.calls.runLocal(
         { machine, method: `the dump of ${machine.name}`, isLarge: true },
         advance,
@@ -244,33 +248,31 @@ class Dumper {
     const { group, machine, replica } = visited;
     const store = replica.entities.stores.get(machine.id);
     if (!store) {
-      yield* this.#visitInstance(visited, { group }, machine);
+      yield* this.#visitInstance(visited, { group }, { machine, fields: getFields(machine) });
       return;
     }
-    for (let keys = store.listKeys('', ''); keys.length > 0; keys = store.listKeys('', keys.at(-1)!)) {
-      for (const key of keys) {
-        const entity = store.peek(key);
-        const address = { group, key, owner: entity.header.owner };
-        // The timers of a run are internal, and its steps describe them.
-        if (!isWorkflow(machine.table))
-          for (const timer of entity.header.timers)
-            this.#addTimer(address, { ...timer, machine: machine.id });
-        const awake = this.#tryWake(() => store.wakeLocally(entity));
-        if (awake) yield* this.#visitInstance(visited, address, awake);
-        else {
-          visited.fields?.add(address, { $unreadable: decodeState(entity.state!) }, this.#createWriter());
-          yield* this.#visitTables(visited, address, { ...machine, key });
-        }
-        this.#visitedCount += 1;
-        yield;
+    for (const record of store.scanRecords()) {
+      const { header, key, state } = record;
+      if (!replica.features.ownership.holds(machine.id, key)) continue;
+      const address = { group, key, owner: header.owner };
+      // The timers of a run are internal, and its steps describe them.
+      if (!isWorkflow(machine.table))
+        for (const timer of header.timers) this.#addTimer(address, { ...timer, machine: machine.id });
+      const data = this.#tryRead(() => readEntityData(store, record));
+      if (data) yield* this.#visitInstance(visited, address, data);
+      else {
+        visited.fields?.add(address, { $unreadable: decodeState(state) }, this.#createWriter());
+        yield* this.#visitTables(visited, address, { ...machine, key });
       }
+      this.#visitedCount += 1;
+      yield;
     }
   }
 
   /** One damaged entity must not keep its operator from all other data. */
-  #tryWake(wake: () => RegisteredMachine): RegisteredMachine | undefined {
+  #tryRead(read: () => InstanceData): InstanceData | undefined {
     try {
-      return wake();
+      return read();
     } catch (thrown) {
       rethrowFault(thrown);
       this.#warn(
@@ -280,18 +282,21 @@ class Dumper {
     }
   }
 
-  *#visitInstance(visited: Visited, address: RowAddress, awake: RegisteredMachine): Steps {
-    const { fields, replica, rows } = visited;
+  *#visitInstance(visited: Visited, address: RowAddress, { fields, machine }: InstanceData): Steps {
+    const { maps, replica, rows } = visited;
     const writer = this.#createWriter();
-    fields?.add(address, readFields(replica, awake, rows), writer);
-    for (const [field, table] of rows) {
-      if (!table || awake.tables.includes(field)) continue;
-      for (const [row, value] of Reflect.get(awake.instance, field) as Map<unknown, unknown>) {
+    const own = { ...fields };
+    for (const field of maps) delete own[field];
+    visited.fields?.add(address, isWorkflow(machine.table) ? describeRun(replica, own) : own, writer);
+    for (const field of maps) {
+      const table = rows.get(field);
+      if (!table) continue;
+      for (const [row, value] of fields[field] as Map<unknown, unknown>) {
         table.add({ ...address, row }, value, writer);
         yield;
       }
     }
-    yield* this.#visitTables(visited, address, awake);
+    yield* this.#visitTables(visited, address, machine);
   }
 
   *#visitTables({ replica, rows }: Visited, address: RowAddress, instance: RegisteredMachine): Steps {
@@ -378,15 +383,6 @@ export function listGrowingMaps({ entityOptions, initial, table }: RegisteredMac
     const kinds = key ? [...new DeclaredType([key], schemas.types).kinds] : [];
     return key && kinds.every((kind) => ['string', 'number', 'bigint'].includes(kind)) ? field : [];
   });
-}
-
-function readFields(
-  replica: Replica,
-  awake: RegisteredMachine,
-  omitted: ReadonlyMap<string, unknown>,
-): unknown {
-  if (isWorkflow(awake.table)) return describeRun(replica, decodeState(encodeMachineState(awake)));
-  return Object.fromEntries(Object.entries(getFields(awake)).filter(([field]) => !omitted.has(field)));
 }
 
 function describeRun(replica: Replica, state: unknown): object {

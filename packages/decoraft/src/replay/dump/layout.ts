@@ -26,6 +26,9 @@ export type ColumnType = (typeof SCALAR_TYPES)[number] | 'json';
 
 export type Cells = Record<string, unknown>;
 
+/** Turns a cell into a value. */
+export type ReadValue = (cell: unknown, type: DeclaredType) => unknown;
+
 export function getColumnType({ kinds }: DeclaredType): ColumnType {
   const [kind, other] = [...kinds].filter((each) => each !== 'null' && each !== 'undefined');
   if (other !== undefined) return 'json';
@@ -75,7 +78,8 @@ export class Layout {
     }
     writer.noteObject(value);
     const undeclared: [string, unknown][] = [];
-    for (const [name, part] of Object.entries(value)) {
+    for (const name of Object.keys(value)) {
+      const part = value[name];
       const column = toColumnName(name);
       const type = this.columns.get(column);
       if (type) cells[column] = writer.write(part, type);
@@ -84,18 +88,29 @@ export class Layout {
     if (undeclared.length > 0) cells[COLUMN.value] = writer.write(Object.fromEntries(undeclared), UNDECLARED);
   }
 
-  /** Reverses {@link write}. @throws DecoraftError `InvalidArgument`, which names the column. */
-  read(cells: Cells): unknown {
-    const { [COLUMN.value]: rest = null, ...spread } = cells;
-    const properties = Object.entries(spread).map(([column, json]) => {
-      const type = this.columns.get(column) ?? this.#refuseColumn(column);
-      return [RESERVED_NAME.test(column) ? column.slice(1) : column, readCell(column, json, type)];
-    });
+  /**
+   * Reverses {@link write}.
+   *
+   * @param ignored The columns that may be there although the value lacks them, such as its key.
+   * @throws DecoraftError `InvalidArgument`, which names the column.
+   */
+  read(cells: Cells, ignored: readonly string[], readValue: ReadValue = readJson): unknown {
+    let properties: Cells = {};
+    for (const column of Object.keys(cells)) {
+      const type = this.columns.get(column);
+      if (column === COLUMN.value || (!type && ignored.includes(column))) continue;
+      const value = readCell(cells, column, type ?? this.#refuseColumn(column), readValue);
+      // An assignment to `__proto__` would replace the prototype.
+      if (isReserved(column)) properties = { ...properties, [column.slice(1)]: value };
+      else properties[column] = value;
+    }
     const whole = this.columns.get(COLUMN.value);
-    const other = readCell(COLUMN.value, rest, whole ?? UNDECLARED);
+    const other = Object.hasOwn(cells, COLUMN.value)
+      ? readCell(cells, COLUMN.value, whole ?? UNDECLARED, readValue)
+      : readJson(null, whole ?? UNDECLARED);
     if (whole) return other;
-    if (other !== null && !isPlainObject(other)) this.#refuseColumn(COLUMN.value);
-    return { ...Object.fromEntries(properties), ...other };
+    if (other === null) return properties;
+    return isPlainObject(other) ? { ...properties, ...other } : this.#refuseColumn(COLUMN.value);
   }
 
   #refuseColumn(column: string): never {
@@ -107,12 +122,14 @@ export class Layout {
   }
 }
 
-export function readCell(column: string, json: unknown, type: DeclaredType): unknown {
+export function readCell(cells: Cells, column: string, type: DeclaredType, readValue: ReadValue): unknown {
   try {
-    return readJson(json, type);
+    return readValue(cells[column], type);
   } catch (cause) {
     throw new DecoraftError('InvalidArgument', `${column}: ${getErrorMessageWithoutCode(cause)}`, { cause });
   }
 }
 
-const toColumnName = (property: string): string => (RESERVED_NAME.test(property) ? `_${property}` : property);
+const isReserved = (name: string): boolean => name[0] === '_' && RESERVED_NAME.test(name);
+
+const toColumnName = (property: string): string => (isReserved(property) ? `_${property}` : property);

@@ -89,13 +89,14 @@ export class DumpTable {
 
   /** A cast can store a value against its type. Its column then becomes JSON, which holds anything. */
   #fitColumn(column: string, json: unknown): void {
-    const type = this.#columns.get(column) ?? (column === COLUMN.value ? 'json' : 'string');
+    const known = this.#columns.get(column);
+    const type = known ?? (column === COLUMN.value ? 'json' : 'string');
     const fits =
       type === 'json' ||
       isMissing(json) ||
       typeof json === type ||
       (typeof json === 'string' && type !== 'boolean');
-    this.#columns.set(column, fits ? type : 'json');
+    if (!known || !fits) this.#columns.set(column, fits ? type : 'json');
   }
 }
 

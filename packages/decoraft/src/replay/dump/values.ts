@@ -49,20 +49,22 @@ export class DeclaredType {
   readonly kinds: ReadonlySet<string>;
   readonly #types: NamedTypes;
   readonly #parts = new WeakMap<Schema, DeclaredType>();
+  readonly #untagged: { readonly array: string; readonly null: string; readonly text: string };
 
   constructor(schemas: readonly Schema[], types: NamedTypes = {}) {
     this.options = getUnionOptions({ kind: 'union', options: schemas }, types);
     this.kinds = new Set(this.options.map(getBaseKind).map((kind) => KIND_NAMES[kind] ?? kind));
     this.#types = types;
+    const choose = (kinds: readonly string[]): string =>
+      kinds.find((kind) => this.kinds.has(kind)) ?? kinds[0]!;
+    this.#untagged = { array: choose(ARRAY_KINDS), null: choose(NULL_KINDS), text: choose(TEXT_KINDS) };
   }
 
   /** Returns the kind of value that JSON without a tag stands for. */
   readKind(json: unknown): string {
-    const choose = (kinds: readonly string[]): string =>
-      kinds.find((kind) => this.kinds.has(kind)) ?? kinds[0]!;
-    if (typeof json === 'string') return choose(TEXT_KINDS);
-    if (json === null) return choose(NULL_KINDS);
-    return Array.isArray(json) ? choose(ARRAY_KINDS) : typeof json;
+    if (typeof json === 'string') return this.#untagged.text;
+    if (json === null) return this.#untagged.null;
+    return Array.isArray(json) ? this.#untagged.array : typeof json;
   }
 
   ofProperty(name: string): DeclaredType {
@@ -206,10 +208,12 @@ function readText(text: string, kind: string): unknown {
 
 /** Converts the parts of a container. Returns an array for a Set, and pairs for a Map, and also takes those. */
 function convertParts(container: object, kind: string, type: DeclaredType, convert: Convert): object {
-  if (kind === 'object')
-    return Object.fromEntries(
-      Object.entries(container).map(([name, part]) => [name, convert(part, type.ofProperty(name))]),
-    );
+  if (kind === 'object') {
+    // Assigning to a copy is also safe for a property with the name `__proto__`.
+    const copy: Record<string, unknown> = { ...container };
+    for (const name of Object.keys(copy)) copy[name] = convert(copy[name], type.ofProperty(name));
+    return copy;
+  }
   const parts = [...(container as Iterable<[unknown, unknown]>)];
   if (kind !== 'map') return parts.map((part, at) => convert(part, type.ofElement(at, parts.length)));
   return parts.map(([key, value]) => [
@@ -239,8 +243,8 @@ const TAGS = new Set(
 
 export function findTag(json: unknown): string | undefined {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return undefined;
-  const [name = '', other] = Object.keys(json);
-  return other === undefined && TAGS.has(name) ? name.slice(1) : undefined;
+  const names = Object.keys(json);
+  return names.length === 1 && TAGS.has(names[0]!) ? names[0]!.slice(1) : undefined;
 }
 
 const toBase64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');

@@ -123,14 +123,13 @@ export function scanEntities(
   for (const store of listStores(replica)) {
     const { id: machine, name, table } = store.machine;
     if ((after && machine < after.machine) || (isRunsOnly && !isWorkflow(table))) continue;
-    for (const key of store.listStored(machine === after?.machine ? after.key : '', KEYS_PER_PAGE)) {
-      const record = replica.features.ownership.holds(store.machine.id, key)
-        ? store.readRecord(key)
-        : undefined;
-      const relation = record && findRelation(replica, matcher, { store, key, ...decodeRecord(record) });
+    for (const record of store.scanRecords(machine === after?.machine ? after.key : '')) {
+      const { key } = record;
+      const isHeld = replica.features.ownership.holds(machine, key);
+      const relation = isHeld && findRelation(replica, matcher, { store, ...record });
       if (relation) findings.push({ machine, key, name, relation });
       count += 1;
-      bytes += record?.length ?? 0;
+      bytes += record.bytes.length;
       if (count === KEYS_PER_PAGE || bytes >= BYTES_PER_PAGE) return { findings, next: { machine, key } };
     }
   }

@@ -42,6 +42,7 @@ import type { CallTable, RegisteredMachine } from '../../replica/machines/regist
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { TimerStore } from '../../replica/timers/timers.js';
+import { Entity } from '../../store/entities/entity.js';
 import { type Bookkeeping, ImportWriter } from './import-writer.js';
 import { checkImportedData, decodeImportedData, MAX_TIMER_ID } from './imported-data.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
@@ -66,16 +67,6 @@ type StoreArguments = readonly [
   origin?: ImportOrigin,
   version?: number,
 ];
-
-interface Entity extends TimerStore {
-  readonly header: { awaitedLink: string | undefined };
-}
-
-/** The members of `EntityStore` that an import uses. */
-interface EntityStore {
-  load(key: string): Entity;
-  changeHeader(key: string, change: (entity: Entity) => void): void;
-}
 
 /** The erasures that the group remembers. */
 interface Erasures {
@@ -109,14 +100,12 @@ export class Imports implements Feature {
   };
   readonly #core: ReplicaCore;
   readonly #erasures: Erasures;
-  readonly #stores: ReadonlyMap<MachineId, EntityStore>;
   /** The single machines that await an `ImportedPart`. An entity has its link in its record, which a split moves. */
   #awaitedLinks = new Map<MachineId, string>();
 
-  constructor(core: ReplicaCore, erasures: Erasures, stores: ReadonlyMap<MachineId, EntityStore>) {
+  constructor(core: ReplicaCore, erasures: Erasures) {
     this.#core = core;
     this.#erasures = erasures;
-    this.#stores = stores;
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */
@@ -168,7 +157,7 @@ export class Imports implements Feature {
   }
 
   #store(call: Call, position: CommandPosition): Uint8Array {
-    const { codec, commands, options, timers } = this.#core;
+    const { codec, commands, entities, options, timers } = this.#core;
     const [name, givenKey, encoded, overwrites, origin, version] = this.#readArguments(
       call,
     ) as StoreArguments;
@@ -178,20 +167,27 @@ export class Imports implements Feature {
     if (origin && this.#isErased(origin, name, givenKey))
       return codec.encode('erased' satisfies ImportResult);
     const key = keys && givenKey;
-    const exists = keys?.exists(key);
     if (version !== undefined && version !== table.activated.version) {
       const problem = `the data is for version ${version} of ${name}, but the group now runs version ${table.activated.version}`;
       throw new DecoraftError('NotFound', `${problem}; import it after the upgrade has finished`);
     }
-    const entity = this.#stores.get(machine.id)?.load(givenKey);
-    const awaitedLink = entity ? entity.header.awaitedLink : this.#awaitedLinks.get(machine.id);
-    const context = { codec, table, timers: entity ?? timers, awaitedLink, exists, overwrites };
     let writer: ImportWriter | undefined;
+    let exists: boolean | undefined;
     const run = (self: RegisteredMachine): Uint8Array => {
       // The method may run again, and then needs its own objects.
       const data = decodeImportedData(readSecret(encoded));
       checkImportedData(table, key, data);
-      writer = new ImportWriter(self, context);
+      const entity = self.timerStore instanceof Entity ? self.timerStore : undefined;
+      const awaitedLink = entity ? entity.header.awaitedLink : this.#awaitedLinks.get(machine.id);
+      exists = entity?.exists;
+      writer = new ImportWriter(self, {
+        codec,
+        table,
+        timers: entity ?? timers,
+        awaitedLink,
+        exists,
+        overwrites,
+      });
       return codec.encode(writer.write(data));
     };
     const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
@@ -199,6 +195,8 @@ export class Imports implements Feature {
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
     if (writer?.bookkeeping) this.#commit({ machine: machine.id, key }, writer.bookkeeping, timeMs);
+    // New entities would otherwise push those that are in use out of the cache.
+    if (exists === false) entities.stores.get(machine.id)!.putToSleep(givenKey);
     if (overwrites && exists !== false)
       options.onIntervention?.({ machine: machine.id, key }, 'overwritten it by an import');
     return result;
@@ -215,7 +213,7 @@ export class Imports implements Feature {
     };
     if (replacesTimers) this.#core.messages.cancelTimers(address);
     if (key !== undefined) {
-      this.#stores.get(machine)!.changeHeader(key, (entity) => {
+      this.#core.entities.stores.get(machine)!.changeHeader(key, (entity) => {
         changeTimers(entity);
         entity.header.awaitedLink = awaitedLink;
       });

@@ -37,7 +37,7 @@ import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, NO_ENTITIES } from './entity-snapshot.js';
 import type { MachineIndexes } from '../indexes/machine-indexes.js';
-import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
+import { decodeRecord, type EndedSession, type EntityHeader, type EntityRecord } from './record.js';
 import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
 import { NO_ENTRIES } from '../../replica/common/stored-entries.js';
 import type { Usage } from '../../replica/common/shortage.js';
@@ -52,6 +52,11 @@ export interface LargeEntity {
   readonly machine: string;
   readonly key: string;
   readonly bytes: number;
+}
+
+export interface ScannedRecord extends EntityRecord {
+  readonly key: string;
+  readonly bytes: Uint8Array;
 }
 
 export interface EntityStoreOptions {
@@ -165,6 +170,11 @@ export class EntityStore {
   /** Must follow the nested calls of an entity. */
   noteVisited(entity: Entity): void {
     this.#cache.trim(this.#cache.get(entity.key));
+  }
+
+  /** Removes an entity from the cache, if it is there. */
+  putToSleep(key: string): void {
+    this.#cache.get(key)?.evict();
   }
 
   #drop(entity: Entity): void {
@@ -305,6 +315,23 @@ export class EntityStore {
   /** Returns `undefined` if the entity does not exist. */
   readRecord(key: string): Uint8Array | undefined {
     return this.#rows.get(key);
+  }
+
+  /**
+   * Yields the records that follow the key `after`, including those that have moved to another group. Wakes no entity,
+   * and adds none to the cache. No entry may be applied meanwhile.
+   */
+  *scanRecords(after = ''): Generator<ScannedRecord, void> {
+    const rows = this.#rows;
+    for (let page = rows.listRecords(after); page.length > 0; page = rows.listRecords(page.at(-1)![0])) {
+      // This precedes the first yield, because the caller may evict an entity, which then counts as saved.
+      const isStale = page.map(([key]) => this.#cache.get(key)?.unsaved !== undefined);
+      for (const [at, [key, listed]] of page.entries()) {
+        const bytes = isStale[at] ? rows.get(key)! : listed;
+        const { header, state } = decodeRecord(bytes);
+        yield { key, bytes, header, state };
+      }
+    }
   }
 
   /** Whether a record from another group has a version that this one has not activated. */

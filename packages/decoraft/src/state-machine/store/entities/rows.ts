@@ -25,6 +25,7 @@ import { compareUsage } from './meter.js';
 import type { Usage } from '../../replica/common/shortage.js';
 
 const USAGE_BYTES = 24;
+const PAGE_BYTES = 2 ** 16;
 
 /** The parts of a header that have an index. */
 export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'meter' | 'sessions' | 'timers'>;
@@ -91,6 +92,14 @@ export class EntityRows {
     // The first string after another one ends with an additional zero.
     const first = toRow(RECORD, compareKeys(prefix, after) > 0 ? prefix : `${after}\0`);
     return this.#list(toRow(RECORD, prefix), limit, first).map((row) => decodeText(row.slice(1)));
+  }
+
+  /** Returns the next few records after a key. A deferred record has outdated bytes. */
+  listRecords(after: string): readonly (readonly [key: string, record: Uint8Array])[] {
+    const range = { ...toPrefixRange(RECORD), from: toRow(RECORD, `${after}\0`) };
+    return this.#rows
+      .list(range, Infinity, PAGE_BYTES)
+      .map(([row, record]) => [decodeText(row.slice(1)), record]);
   }
 
   /** Returns the entities with a due timer, the earliest first. */
