@@ -68,6 +68,14 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect(twin.read(({ words }) => words.size)).toBe(4);
   });
 
+  it('the deletion of the last row leaves no trace of its key', () => {
+    const log = new TableLog(create);
+    log.run(({ values }) => ['ada', 'zoe@example.com'].forEach((key) => values.set(key, 1)));
+    log.run(({ values }) => [values.delete('zoe@example.com'), values.set('ada', 2)]);
+    expect(Buffer.from(log.replica.snapshot()).includes('zoe@')).toBe(false);
+    expect(log.read(({ values }) => values.size)).toBe(1);
+  });
+
   it('values are frozen copies of all that a field can hold', () => {
     const log = new TableLog(create);
     const value = {

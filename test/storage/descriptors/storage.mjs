@@ -26,7 +26,10 @@ leak();
 assert.equal(rows.get('\0').length, 5_000);
 assert.deepEqual(listKeys({ from: 'a', to: 'c' }), ['a', 'b']);
 assert.deepEqual(listKeys({ from: 'c', to: 'e', isReversed: true }), ['d', 'c']);
-await assert.rejects(rows.checkpoint(1, () => {}), { code: 'Overloaded' });
+await assert.rejects(
+  rows.checkpoint(1, () => {}),
+  { code: 'Overloaded' },
+);
 free();
 
 for (let index = 1; index <= 3; index++)

@@ -70,8 +70,8 @@ export function listRows(
   const readNext: ItemList['readNext'] = (cursor) => {
     if (index && !indexes.includes(index))
       throw new Error(`${call.method} offers no index ${index}; select another`);
-    const order = index ? table.index(index) : table;
-    const { items, next } = replica.calls.runLocal(call, () => order.page(toRange(request, cursor)));
+    const readPage = () => (index ? table.index(index) : table).page(toRange(request, cursor));
+    const { items, next } = replica.calls.runLocal(call, readPage);
     const [item] = items.map(({ key, value }) => ({
       key: formatRowKey(key),
       fields: isPlainObject(value) ? value : { value },

@@ -31,7 +31,7 @@ export interface MachineRows {
   defer(key: RowKey, source: RowSource): DeferredRow;
   /** Returns the first rows of a range, until there are `limit` or they take `maxBytes` of memory. */
   list(range: RowRange, limit: number, maxBytes?: number): readonly Row[];
-  /** Like {@link get}, and keeps the row in the cache. No deferred row may have the same first byte. */
+  /** Like {@link get}, and keeps the row in the cache. The row must be of a kind that is never deferred. */
   find(key: RowKey): MachineRow | undefined;
   /** The same for {@link list}, with a limit of at least 1. Returns about a megabyte at most. */
   scan(range: RowRange, limit: number): ScannedRows;

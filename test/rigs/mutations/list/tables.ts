@@ -111,6 +111,20 @@ export const TABLES: readonly Mutation[] = [
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {
+    name: 'tables: a directory keeps a deleted key',
+    file: `${STORE}/tables/table-rows.ts`,
+    find: 'lastKey = this.#findKeyBefore(key);',
+    replace: 'this.#findKeyBefore(key);',
+    test: 'test/state-machine/tables/tables.test.ts',
+  },
+  {
+    name: 'tables: a change of the last row counts as a new row',
+    file: `${STORE}/tables/table-rows.ts`,
+    find: 'isAppended = key > ',
+    replace: 'isAppended = key >= ',
+    test: 'test/state-machine/tables/tables.test.ts',
+  },
+  {
     name: 'tables: a filter that is undefined selects every row',
     file: 'packages/decoraft/src/base/selection.ts',
     find: 'checkFilters(place, selection, filters);',

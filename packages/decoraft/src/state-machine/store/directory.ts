@@ -2,12 +2,11 @@
  * The *directory* of an instance lists its tables. Almost every write changes a count in it. So the directories in use
  * stay decoded in the heap, and are only encoded when they leave the cache or a snapshot needs them, like entities.
  */
-import { ByteReader, ByteWriter, DecoraftError, type RowKey } from '../../base/index.js';
+import { ByteReader, bytesToKey, ByteWriter, DecoraftError, type RowKey } from '../../base/index.js';
 import { readMany } from '../../protocol/index.js';
 import {
   type CacheBudget,
   CacheItem,
-  compactBytes,
   type DeferredRow,
   type MachineRows,
   type RowSource,
@@ -47,6 +46,8 @@ export interface TableHead {
   readonly size: number;
   /** The sum of `StoredRow.weight` of all rows. */
   readonly bytes: number;
+  /** The greatest encoded key. */
+  readonly lastKey: RowKey;
   /** All rows fit at least this version of the machine, even those whose own `version` is lower. */
   readonly version: number;
   /** The `IndexSet.id` of the indexes that the class declares. Each written row is added to these. */
@@ -90,7 +91,7 @@ class CachedDirectory extends CacheItem implements RowSource {
 
   evict(): boolean {
     try {
-      this.#cache.drop(this);
+      this.#cache.drop(this.key);
       return true;
     } catch {
       // The disk has failed, which stops the node.
@@ -112,33 +113,42 @@ export class Directories {
 
   /** Is safe within the user's code, which a time limit may end at any statement. */
   get(key: string | undefined): Directory {
-    const item = this.#cached.get(key) ?? this.#read(key);
-    item.uses += 1;
-    if (!item.queue) this.#budget.addLater(item.bytes, () => this.#add(item));
-    return item.directory;
+    const item = this.#cached.get(key);
+    if (item) {
+      item.uses += 1;
+      return item.directory;
+    }
+    const owner = toOwner(key);
+    const directory = decodeDirectory(owner, this.#rows.get(owner));
+    this.#budget.addLater(weighDirectory(directory), () => this.#getItem(key, directory));
+    return directory;
   }
 
-  set(key: string | undefined, directory: Directory): void {
-    this.#budget.finishAdditions();
-    const item = this.#cached.get(key) ?? this.#read(key);
-    this.#add(item);
-    if (!needsRow(directory)) {
-      this.drop(item);
-      return this.#rows.delete(directory.owner);
+  replace(key: string | undefined, before: Directory, after: Directory): void {
+    if (!needsRow(after)) {
+      this.drop(key);
+      return this.#rows.delete(after.owner);
     }
+    this.#budget.finishAdditions();
+    const item = this.#getItem(key, before);
     item.unsaved?.prepareChange();
-    item.directory = directory;
-    item.unsaved ??= this.#rows.defer(directory.owner, item);
-    this.#budget.resize(item, weighDirectory(directory));
+    // Encoding the old value again costs less than keeping it for each directory that is only read.
+    if (!item.unsaved && needsRow(before)) item.stored ??= encodeDirectory(before);
+    item.directory = after;
+    item.unsaved ??= this.#rows.defer(after.owner, item);
+    this.#budget.resize(item, weighDirectory(after));
   }
 
   findUnsaved(key: string | undefined): DeferredRow | undefined {
     return this.#cached.get(key)?.unsaved;
   }
 
-  drop(item: CachedDirectory): void {
+  drop(key: string | undefined): void {
+    this.#budget.finishAdditions();
+    const item = this.#cached.get(key);
+    if (!item) return;
     item.unsaved?.save();
-    this.#cached.delete(item.key);
+    this.#cached.delete(key);
     this.#budget.delete(item);
   }
 
@@ -149,30 +159,28 @@ export class Directories {
     this.#cached.clear();
   }
 
-  #read(key: string | undefined): CachedDirectory {
-    const owner = toOwner(key);
-    const stored = this.#rows.get(owner);
-    const item = new CachedDirectory(this, key, decodeDirectory(owner, stored));
-    // A copy, because a view would keep a larger buffer.
-    item.stored = stored && compactBytes(stored);
-    return item;
-  }
-
-  #add(item: CachedDirectory): void {
-    if (this.#cached.has(item.key)) return;
-    this.#cached.set(item.key, item);
+  #getItem(key: string | undefined, stored: Directory): CachedDirectory {
+    const known = this.#cached.get(key);
+    if (known) return known;
+    const item = new CachedDirectory(this, key, stored);
+    this.#cached.set(key, item);
     this.#budget.add(item);
+    return item;
   }
 }
 
 const weighDirectory = ({ heads, owner }: Directory): number =>
-  DIRECTORY_BYTES + 2 * owner.length + heads.length * (HEAD_BYTES + owner.length);
+  heads.reduce(
+    (sum, { lastKey, prefix }) => sum + HEAD_BYTES + prefix.length + lastKey.length,
+    DIRECTORY_BYTES + 2 * owner.length,
+  );
 
 function encodeDirectory({ hasGarbage, heads, nextGeneration, version }: Directory): Uint8Array {
   const writer = new ByteWriter(128).u8(DIRECTORY_FORMAT);
   writer.u32(version).u53(nextGeneration).u8(Number(hasGarbage)).u32(heads.length);
   for (const head of heads) {
-    writer.u53(head.generation).text(head.name).u53(head.size).u53(head.bytes).u32(head.version);
+    writer.u53(head.generation).text(head.name).u53(head.size).u53(head.bytes);
+    writer.u32(head.lastKey.length).latin1(head.lastKey).u32(head.version);
     writeTexts(writer.text(head.declaredIndexes), head.builtIndexes);
     writeTexts(writer, head.rewriteAfter === undefined ? [] : [head.rewriteAfter]);
     writer.u32(head.failedBehaviour);
@@ -204,6 +212,7 @@ function readHead(reader: ByteReader, owner: RowKey): TableHead {
     prefix: toTablePrefix(owner, generation),
     size: reader.u53(),
     bytes: reader.u53(),
+    lastKey: bytesToKey(reader.bytes()),
     version: reader.u32(),
     declaredIndexes: reader.text(),
     builtIndexes: readTexts(reader),

@@ -8,10 +8,15 @@ import {
   type RowRange,
 } from '../../base/index.js';
 import type { MachineId } from '../../protocol/index.js';
-import { getRangeAfter, type MachineRow, type MachineRows, toPrefixRange } from '../../rows/index.js';
+import {
+  getRangeAfter,
+  getRangeThrough,
+  type MachineRow,
+  type MachineRows,
+  toPrefixRange,
+} from '../../rows/index.js';
 import { Digest } from '../fields/digest.js';
 import { ACCESS } from '../fields/read-trace.js';
-import type { WatchedRows } from '../replica/live/live-results.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { MigrationStep } from '../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../replica/machines/versioned-machine.js';
@@ -33,10 +38,9 @@ export class MachineStore {
   readonly listeners: RowListeners;
   /** Reads rows without making a running live query depend on them. */
   readonly rows: Pick<MachineRows, 'find' | 'get' | 'list'>;
-  /** Reads the same rows. A running live query runs again when a row that it has read here is written. */
-  readonly watched: WatchedRows;
   readonly directories: Directories;
   summary = createSummary();
+  readonly #rows: MachineRows;
 
   constructor(core: ReplicaContext, id: MachineId, listeners: RowListeners) {
     const rows = core.rows.forMachine(id);
@@ -44,7 +48,7 @@ export class MachineStore {
     this.id = id;
     this.listeners = listeners;
     this.rows = { ...rows, list: (...query) => this.#listSaved(() => rows.list(...query)) };
-    this.watched = core.live.watchRows(id, rows);
+    this.#rows = rows;
     this.directories = new Directories(rows, core.rows.cache);
   }
 
@@ -69,9 +73,15 @@ export class MachineStore {
     return machine.getMigrations(getConstruction(summary, version), machine.active);
   }
 
+  /** If a live query is running, makes it run again when the row with this key is written. */
+  dependOn(key: RowKey): void {
+    this.core.live.run?.findReads(this.id)?.readRows({ from: key, to: `${key}\0` });
+  }
+
   /** Reads a row for a call. */
   find(key: RowKey): MachineRow | undefined {
-    const row = this.watched.find(key);
+    this.dependOn(key);
+    const row = this.#rows.find(key);
     const { reads } = this.core.calls.digest;
     if (reads.isActive) reads.read(this.id, ACCESS.content, key, row?.value);
     return row;
@@ -86,10 +96,11 @@ export class MachineStore {
     const { reads } = this.core.calls.digest;
     let rest = range;
     for (let count = 0; ;) {
-      const { rows, stoppedAt } = this.watched.scan(
-        rest,
-        count < expectedCount ? expectedCount - count : count,
-      );
+      const limit = count < expectedCount ? expectedCount - count : count;
+      const { rows, stoppedAt } = this.#rows.scan(rest, limit);
+      // A full page does not depend on the rows that follow it.
+      const covered = stoppedAt ? getRangeThrough(rest, stoppedAt.key) : rest;
+      this.core.live.run?.findReads(this.id)?.readRows(covered);
       for (const row of rows) {
         if (reads.isActive) reads.read(this.id, ACCESS.content, row.key, row.value);
         yield row;
@@ -102,28 +113,40 @@ export class MachineStore {
 
   /** Copies or deletes a row of any kind that begins with an owner, outside of a transaction. */
   write(key: RowKey, value: Uint8Array | undefined, before = this.rows.get(key)): void {
-    if (!isOwner(key)) this.replace(key, before, value);
-    else this.replaceDirectory(readEntityKey(key), decodeDirectory(key, before), decodeDirectory(key, value));
+    if (isOwner(key)) {
+      this.directories.drop(readEntityKey(key));
+      this.#noteDirectory(decodeDirectory(key, before), decodeDirectory(key, value));
+    }
+    this.replace(key, before, value);
   }
 
-  /** Stores a row that is not a directory, and notifies live queries and a split. Returns a hash of the change. */
+  /** Stores a row that is not deferred, and notifies live queries and a split. Returns a hash of the change. */
   replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): number {
-    const hash = this.watched.replace(key, before, after);
-    this.core.features.ownership.noteRowChange(this.id, key);
+    const hash = this.#rows.replace(key, before, after);
+    this.#noteChange(key);
     return after ? hash : new Digest().addText(key).value;
   }
 
-  /** Like {@link replace}. Also updates the summary and the garbage mark. The hash only covers the emptied tables. */
+  /** Like {@link replace}, for a directory. */
   replaceDirectory(key: string | undefined, before: Directory, after: Directory): number {
-    const { hasGarbage, heads, owner } = after;
     if (!needsRow(before) && !needsRow(after)) return 0;
-    this.directories.set(key, after);
-    this.core.live.find(this.id)?.invalidateRow(owner);
-    this.core.features.ownership.noteRowChange(this.id, owner);
+    this.directories.replace(key, before, after);
+    this.#noteChange(after.owner);
+    return this.#noteDirectory(before, after);
+  }
+
+  #noteChange(key: RowKey): void {
+    this.core.live.find(this.id)?.invalidateRow(key);
+    this.core.features.ownership.noteRowChange(this.id, key);
+  }
+
+  /** Updates the summary and the garbage mark. Returns a hash of the emptied tables: changed rows imply the rest. */
+  #noteDirectory(before: Directory, after: Directory): number {
+    const { hasGarbage, heads, owner } = after;
     this.#addToSummary(after, 1);
     this.#addToSummary(before, -1);
-    if (hasGarbage && !before.hasGarbage) this.watched.replace(GARBAGE + owner, undefined, NO_BYTES);
-    if (before.hasGarbage && !hasGarbage) this.watched.replace(GARBAGE + owner, NO_BYTES, undefined);
+    if (hasGarbage && !before.hasGarbage) this.#rows.replace(GARBAGE + owner, undefined, NO_BYTES);
+    if (before.hasGarbage && !hasGarbage) this.#rows.replace(GARBAGE + owner, NO_BYTES, undefined);
     const digest = new Digest();
     for (const { generation, prefix } of before.heads) {
       if (heads.some((head) => head.generation === generation)) continue;

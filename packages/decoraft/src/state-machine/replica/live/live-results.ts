@@ -14,9 +14,9 @@
  * - `memos.ts` passes a change on to the viewers, and frees the memos that none of them needs.
  * - `viewpoint.ts` finds the memos that hold for a caller, and `live-run.ts` decides which parts must run again.
  */
-import { areEqualBytes, type Principal, type RowKey } from '../../../base/index.js';
+import { areEqualBytes, type Principal } from '../../../base/index.js';
 import type { MachineId, Outcome } from '../../../protocol/index.js';
-import { getRangeThrough, type GroupRows, type MachineRows } from '../../../rows/index.js';
+import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -34,12 +34,6 @@ interface LiveGroup extends SemanticsSource {
   /** The log time of the last entry. */
   readonly time: number;
   readonly readClock: () => number;
-}
-
-/** Rows whose reads and writes live queries follow. */
-export interface WatchedRows extends Pick<MachineRows, 'find' | 'replace' | 'scan'> {
-  /** Makes a running live query depend on a row, without reading it. */
-  dependOn(key: RowKey): void;
 }
 
 export interface WatchedResult {
@@ -246,30 +240,6 @@ export class LiveResults {
     if (key !== undefined) return this.run?.findReads(id)?.observeEntity(key);
     // The template of a class of entities never changes.
     return entityOptions ? undefined : this.run?.findReads(id)?.observeMachine(instance);
-  }
-
-  /** Returns the rows of a machine such that a write invalidates the results that have read its key. */
-  watchRows(machine: MachineId, rows: MachineRows): WatchedRows {
-    const findReads = () => this.run?.findReads(machine);
-    const dependOn = (key: RowKey): void => findReads()?.readRows({ from: key, to: `${key}\0` });
-    return {
-      dependOn,
-      find: (key) => {
-        dependOn(key);
-        return rows.find(key);
-      },
-      scan: (range, limit) => {
-        const found = rows.scan(range, limit);
-        // A full page does not depend on the rows that follow it.
-        findReads()?.readRows(found.stoppedAt ? getRangeThrough(range, found.stoppedAt.key) : range);
-        return found;
-      },
-      replace: (key, before, after) => {
-        const hash = rows.replace(key, before, after);
-        this.find(machine)?.invalidateRow(key);
-        return hash;
-      },
-    };
   }
 
   /** Returns `undefined` if no memo depends on the machine, so that its commands need no tracking. */

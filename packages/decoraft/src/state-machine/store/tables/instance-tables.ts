@@ -99,9 +99,9 @@ export class InstanceTables implements OpenTables {
     if (before.heads.length > 0) this.#adaptToCode(before);
     for (const [name, rows] of initialRows.get(machine.instance) ?? []) {
       // A live query finds these rows in the draft, where its reads are not tracked. Storing them writes the directory.
-      store.watched.dependOn(before.owner);
+      store.dependOn(before.owner);
       const table = new TableRows(this, name);
-      for (const row of rows) table.replace(row.key, table.find(row.key), table.toStoredRow(row));
+      for (const row of rows) table.put(row.key, table.toStoredRow(row));
     }
     this.#bytesBefore = this.bytes;
     return this.#change;
@@ -114,6 +114,7 @@ export class InstanceTables implements OpenTables {
   /** Continues the rewrites of all tables, and stores the result. Returns the part of the budget that is used. */
   rewrite(budget: number, options: RewriteOptions): number {
     let used = 0;
+    // A class without tables must still drop those of earlier releases.
     this.open();
     for (const name of this.machine.tables)
       used += rewriteRows(new TableRows(this, name), budget - used, options);
@@ -147,6 +148,7 @@ export class InstanceTables implements OpenTables {
       prefix: toTablePrefix(owner, generation),
       size: 0,
       bytes: 0,
+      lastKey: '',
       version,
       declaredIndexes: indexes.id,
       builtIndexes: indexes.all.map(({ id }) => id),

@@ -8,29 +8,33 @@ import {
   type OrderedKey,
   type PageRequest,
   type RowKey,
-  type RowRange,
   type SelectionOptions,
 } from '../../../base/index.js';
 import { formatCursor, MAX_PAGE_BYTES, parseCursors } from '../../../protocol/index.js';
-import { type KeyKind, type KeySpace, type MachineRow, toRowRange } from '../../../rows/index.js';
+import {
+  decodeKey,
+  encodeKey,
+  type KeyKind,
+  type KeySpace,
+  type MachineRow,
+  mayBeShortened,
+  toRowRange,
+} from '../../../rows/index.js';
 import type { TablePage } from '../../api/table.js';
-import type { RowContent } from './row-content.js';
+import { listIndexKeys } from '../../fields/table-fields.js';
+import type { Index } from '../indexes/index-rows.js';
+import { ENTRY, VALUES } from '../keys.js';
+import { readContent, type RowContent } from './row-content.js';
+import type { TableRows } from './table-rows.js';
 
-/**
- * The rows of a table in one order. Each order of a table has another `base`.
- *
- * @typeParam Item A row as the user's code receives it.
- * @typeParam After The type of the option `after` of `range`.
- */
-export interface RowOrder<Item, After> extends KeySpace {
-  readonly rows: { getPosition(found: MachineRow, base: RowKey): RowKey };
-  /** Returns the place of a row in this order: its encoded key, which in an index follows the encoded index key. */
-  toPosition(after: After): RowKey;
-  /** Like `TableRows.scan`. For an index, yields its entries. */
-  scan(range: RowRange, expectedCount: number): Iterable<MachineRow>;
-  getContent(found: MachineRow): RowContent;
-  /** May run a migration. This is a separate call, so that a reader can check its limits first. */
-  decode(content: RowContent, found: MachineRow): Item;
+/** A row as the user's code receives it. */
+export interface DecodedRow {
+  readonly key: OrderedKey;
+  readonly value: unknown;
+}
+
+export interface IndexedRow extends DecodedRow {
+  readonly indexKey: OrderedKey;
 }
 
 const INDEX_FILTERS = [...KEY_FILTERS, 'equals'];
@@ -43,56 +47,102 @@ const PAGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
   index: { filters: INDEX_FILTERS, others: ['after', 'through', 'reverse', 'limit'] },
 };
 
-/** Implements `Table.range`. It throws instead of ending early, because a short result means that no row follows. */
-export function readRange<Item, After>(
-  order: RowOrder<Item, After>,
-  range: KeyRange<OrderedKey, After>,
-  maxBytes: number,
-): Item[] {
-  const { kind, place } = order;
-  checkSelection(place, range, RANGE_OPTIONS[kind]);
-  const after = range.after === undefined ? undefined : order.toPosition(range.after);
-  const selected = toRowRange(order, range, { after });
-  const items: Item[] = [];
-  let bytes = 0;
-  for (const found of order.scan(selected, range.limit)) {
-    const content = order.getContent(found);
-    bytes += content.valueBytes;
-    if (bytes > maxBytes) {
-      const problem = `the rows of a range take more than ${maxBytes} bytes`;
-      throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
+/**
+ * The rows of a table in the order of their keys, or of an index. The *position* of a row is its encoded key, which in
+ * an index follows the encoded index key.
+ *
+ * @typeParam Item {@link IndexedRow} for an index.
+ */
+export class RowOrder<Item extends DecodedRow> implements KeySpace {
+  readonly kind: KeyKind;
+  readonly base: RowKey;
+  readonly place: string;
+  readonly #rows: TableRows;
+  readonly #index: Index | undefined;
+
+  constructor(rows: TableRows, index?: Index) {
+    this.kind = index ? 'index' : 'table';
+    this.base = index ? ENTRY + index.id : VALUES;
+    this.place = (index ?? rows).place;
+    this.#rows = rows;
+    this.#index = index;
+  }
+
+  /** Throws instead of ending early, because a short result means that no row follows. */
+  range(range: KeyRange<OrderedKey, unknown>): Item[] {
+    const { kind, place } = this;
+    const { maxRangeBytes } = this.#rows.draft.store.rules;
+    checkSelection(place, range, RANGE_OPTIONS[kind]);
+    const after = range.after === undefined ? undefined : this.#toPosition(range.after);
+    const items: Item[] = [];
+    let bytes = 0;
+    for (const found of this.#rows.scan(toRowRange(this, range, { after }), range.limit)) {
+      const content = this.#getContent(found);
+      bytes += content.valueBytes;
+      if (bytes > maxRangeBytes) {
+        const problem = `the rows of a range take more than ${maxRangeBytes} bytes`;
+        throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
+      }
+      items.push(this.#decode(content, found) as Item);
+      if (items.length === range.limit) break;
     }
-    items.push(order.decode(content, found));
-    if (items.length === range.limit) break;
+    return items;
   }
-  return items;
-}
 
-/** Implements `Table.page`. */
-export function readPage<Item, After>(
-  order: RowOrder<Item, After>,
-  range: KeyRange<OrderedKey, string> & PageRequest,
-): TablePage<Item> {
-  const { kind, place } = order;
-  const orderId = identifyOrder(place);
-  checkSelection(place, range, PAGE_OPTIONS[kind]);
-  const selected = toRowRange(order, range, parseCursors(orderId, range, place));
-  const items: Item[] = [];
-  let bytes = 0;
-  let lastPosition = '';
-  // The scan reads one row more than the limit. If that row exists, the page needs a `next`.
-  for (const found of order.scan(selected, range.limit + 1)) {
-    const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
-    if (isFull) return { items, next: formatCursor(orderId, lastPosition) };
-    const content = order.getContent(found);
-    items.push(order.decode(content, found));
-    lastPosition = order.rows.getPosition(found, order.base);
-    bytes += lastPosition.length + content.valueBytes;
+  page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<Item> {
+    const { base, kind, place } = this;
+    // All cursors of this order begin with its ID. A cursor of another list is a mistake, and is refused.
+    const orderId = hash128(new TextEncoder().encode(place)).slice(0, 8);
+    checkSelection(place, range, PAGE_OPTIONS[kind]);
+    const selected = toRowRange(this, range, parseCursors(orderId, range, place));
+    const items: Item[] = [];
+    let bytes = 0;
+    let lastPosition = '';
+    // The scan reads one row more than the limit. If that row exists, the page needs a `next`.
+    for (const found of this.#rows.scan(selected, range.limit + 1)) {
+      const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
+      if (isFull) return { items, next: formatCursor(orderId, lastPosition) };
+      const content = this.#getContent(found);
+      items.push(this.#decode(content, found) as Item);
+      lastPosition = this.#rows.getPosition(found, base);
+      bytes += lastPosition.length + content.valueBytes;
+    }
+    return { items };
   }
-  return { items };
-}
 
-/** Returns the start of all cursors of one table or index. A cursor of another list is a mistake, and is refused. */
-function identifyOrder(place: string): string {
-  return hash128(new TextEncoder().encode(place)).slice(0, 8);
+  /** Only an index has counts. */
+  count(prefix: OrderedKey = []): number {
+    return this.#rows.indexRows.count(this.#index!, prefix);
+  }
+
+  #toPosition(after: unknown): RowKey {
+    if (!this.#index) return encodeKey(after, this.place);
+    const { indexKey, key } = after as IndexedRow;
+    return encodeKey(indexKey, this.place, 'index') + encodeKey(key, this.place);
+  }
+
+  /** @param found A row, or the entry of an index. */
+  #getContent(found: MachineRow): RowContent {
+    if (!this.#index) return readContent(found);
+    const position = this.#rows.getPosition(found, this.base);
+    const [, keyStart] = decodeKey(position, 0);
+    const row = this.#rows.find(position.slice(keyStart));
+    if (!row) throw new DecoraftError('Internal', `${this.place} has an entry without a row`);
+    return readContent(row);
+  }
+
+  /** May run a migration. This is a separate step, so that a reader can check its limits first. */
+  #decode(content: RowContent, found: MachineRow): DecodedRow | IndexedRow {
+    const key = content.readKey();
+    const value = this.#rows.readValue(content);
+    if (!this.#index) return { key, value };
+    const position = this.#rows.getPosition(found, this.base);
+    const [storedIndexKey] = decodeKey(position, 0);
+    if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
+    // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
+    const { indexes, realm } = this.#rows.field;
+    const indexKeys = listIndexKeys(indexes[this.#index.name]!, { key, value }, realm, this.place);
+    const indexKey = indexKeys.find((each) => position.startsWith(encodeKey(each, this.place, 'index')));
+    return { indexKey: indexKey ?? storedIndexKey, key, value };
+  }
 }

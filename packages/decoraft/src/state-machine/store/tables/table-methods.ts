@@ -9,12 +9,10 @@ import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { encodeRow } from '../../fields/table-fields.js';
 import type { Index } from '../indexes/index-rows.js';
-import { IndexOrder, KeyOrder } from './orders.js';
-import { readPage, readRange } from './ranges.js';
+import { type DecodedRow, type IndexedRow, RowOrder } from './ranges.js';
 import { rewriteRows } from './rewrite.js';
 import { readContent } from './row-content.js';
-import type { DecodedRow, TableRows } from './table-rows.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { TableRows } from './table-rows.js';
 
 /** One table as the user's code sees it during one call. The interface `Table` documents the methods. */
 export class OpenTable implements AnyTable {
@@ -25,15 +23,11 @@ export class OpenTable implements AnyTable {
     // A live query depends on the rows that it reads, but two changes write none of those. `clear()` only reports the
     // prefix of the table. The first row of an empty table has a prefix that is not known yet, but it also changes
     // the directory.
-    this.#dependOn(rows.head?.prefix ?? rows.tables.directory.owner);
-  }
-
-  get #rules(): Semantics['tables'] {
-    return this.#rows.draft.store.rules;
+    rows.draft.store.dependOn(rows.head?.prefix ?? rows.tables.directory.owner);
   }
 
   get size(): number {
-    this.#dependOn(this.#rows.tables.directory.owner);
+    this.#rows.draft.store.dependOn(this.#rows.tables.directory.owner);
     return this.#rows.head?.size ?? 0;
   }
 
@@ -58,7 +52,7 @@ export class OpenTable implements AnyTable {
     const { unique } = rows.indexes;
     this.#admitWrite(stored.weight);
     for (const index of unique) if (row.indexKeys[index.name]!.length > 0) this.#demandBuilt(index);
-    rows.replace(row.key, rows.find(row.key), stored, unique);
+    rows.put(row.key, stored, unique);
   }
 
   delete(key: OrderedKey): boolean {
@@ -75,20 +69,22 @@ export class OpenTable implements AnyTable {
   }
 
   range(range: KeyRange): DecodedRow[] {
-    return readRange(new KeyOrder(this.#rows), range, this.#rules.maxRangeBytes);
+    return new RowOrder(this.#rows).range(range);
   }
 
   page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<DecodedRow> {
-    return readPage(new KeyOrder(this.#rows), range);
+    return new RowOrder(this.#rows).page(range);
   }
 
   index(name: string): TableIndex<OrderedKey, unknown> {
-    const order = new IndexOrder(this.#rows, name, (index) => this.#demandBuilt(index));
-    return {
-      range: (range) => readRange(order, range, this.#rules.maxRangeBytes),
-      page: (range) => readPage(order, range),
-      count: (prefix = []) => order.count(prefix),
-    };
+    const { indexes, place } = this.#rows;
+    const index = indexes.all.find((each) => each.name === name);
+    if (!index) {
+      const message = `${place}.index('${name}') does not exist; add it to the indexes of the table`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    this.#demandBuilt(index);
+    return new RowOrder<IndexedRow>(this.#rows, index);
   }
 
   /** Through `demand`, a timer or message waits for the index instead of failing. */
@@ -105,7 +101,7 @@ export class OpenTable implements AnyTable {
   #admitWrite(bytes: number): void {
     const { place, tables } = this.#rows;
     const { changes, writer } = tables;
-    const { maxWrites, maxWrittenBytes } = this.#rules;
+    const { maxWrites, maxWrittenBytes } = tables.store.rules;
     if (!writer)
       throw new DecoraftError('InvalidArgument', `only a command may change the table ${place}; use a @cmd`);
     if (changes.writeCount === maxWrites || changes.writtenBytes + bytes > maxWrittenBytes) {
@@ -132,10 +128,5 @@ export class OpenTable implements AnyTable {
       throw new DecoraftError('Unavailable', `${place} is being built; retry later`);
     const remedy = 'find its error in the log of the leader, and deploy a release that accepts it';
     throw new DecoraftError('Internal', `${place} cannot be built, because a row has failed; ${remedy}`);
-  }
-
-  /** If a live query is running, makes it run again when the row with this key is written. */
-  #dependOn(key: RowKey): void {
-    this.#rows.draft.store.watched.dependOn(key);
   }
 }

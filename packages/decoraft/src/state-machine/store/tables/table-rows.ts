@@ -1,4 +1,4 @@
-import type { OrderedKey, RowKey, RowRange } from '../../../base/index.js';
+import type { RowKey, RowRange } from '../../../base/index.js';
 import type { MachineRow } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
 import { type EncodedRow, getTable } from '../../fields/table-fields.js';
@@ -13,12 +13,6 @@ import { decodeStoredRow, encodeStoredRow, type RowContent, type StoredRow } fro
 
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */
 const OVERHEAD_BYTES = 32;
-
-/** A row as the user's code receives it. */
-export interface DecodedRow {
-  readonly key: OrderedKey;
-  readonly value: unknown;
-}
 
 /**
  * The rows of one table in a draft, by their encoded keys. Keeps the index entries and the head in line with the
@@ -103,6 +97,12 @@ export class TableRows {
     };
   }
 
+  /** Inserts or replaces a row. Most tables grow at their end, where no old row needs to be read. */
+  put(key: RowKey, row: StoredRow, unique?: readonly Index[]): void {
+    const isAppended = key > (this.head?.lastKey ?? '');
+    this.replace(key, isAppended ? undefined : this.find(key), row, unique);
+  }
+
   /**
    * Changes a row together with its index entries and the head.
    *
@@ -125,7 +125,15 @@ export class TableRows {
       this.indexRows.update(key, before?.entries ?? NO_ENTRIES, after?.entries ?? NO_ENTRIES, unique);
     const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
     const bytes = head.bytes + (after?.weight ?? 0) - (before?.weight ?? 0);
-    if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes });
+    let lastKey = key > head.lastKey ? key : head.lastKey;
+    // A deleted key may be personal data, so the head must not keep it.
+    if (!after && key === lastKey && size > 0) lastKey = this.#findKeyBefore(key);
+    if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes, lastKey });
     if (size === 0) tables.removeHead(name);
+  }
+
+  #findKeyBefore(key: RowKey): RowKey {
+    const [row] = this.scan({ from: VALUES, to: VALUES + key, isReversed: true }, 1);
+    return this.getPosition(row!, VALUES);
   }
 }

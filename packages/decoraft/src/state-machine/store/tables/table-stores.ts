@@ -20,7 +20,7 @@
  * 2. `../row-changes.ts`: the pending changes. `../machine-store.ts` stores them, and deletes garbage.
  * 3. `instance-tables.ts`: the directory of one instance during a call.
  * 4. `table-rows.ts`: one table. It keeps the entries and the head in line with the rows. `rewrite.ts` renews them.
- * 5. `table-methods.ts`: the methods that the user calls. `orders.ts` and `ranges.ts` implement `range` and `page`.
+ * 5. `table-methods.ts`: the methods that the user calls. `ranges.ts` implements `range` and `page`.
  * 6. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
  */
 import { ByteReader, ByteWriter } from '../../../base/index.js';
