@@ -22,7 +22,7 @@ class Indexed extends Scripted {
     indexes: { price: (price) => price, falling: (price) => -price },
   });
 
-  override sessionEnded(): void {
+  override sessionEnded(): 'more' | void {
     this.prices.delete(findHighest(this));
   }
 }
@@ -222,7 +222,7 @@ it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
   expect(JSON.stringify(log.activate().effects)).toContain(message);
 });
 
-it('a session that ends while its entity cannot wake also waits for an index', () => {
+it('a session that ends while its entity cannot wake also waits for an index, and for later entities', () => {
   class Holding extends OnDisk {
     override sessionEnded(): void {}
   }
@@ -233,11 +233,19 @@ it('a session that ends while its entity cannot wake also waits for an index', (
       if (isBroken) throw new Error('cannot wake');
     }
   }
-  class Mended extends Indexed {}
+  class Mended extends Indexed {
+    override sessionEnded(): 'more' | void {
+      const [store] = log.replica.entities.stores.values();
+      return store!.status.outdated > 0 ? 'more' : super.sessionEnded();
+    }
+  }
   defineRelease(Holding, OnDisk);
   defineRelease(Broken, Holding);
   defineMigration(Mended, Broken);
   const log = new TableLog<Any>(() => entities(Holding));
+  log.key = 'later';
+  log.run(({ prices }) => prices.set(0, 0));
+  log.key = 'a';
   log.run(({ prices }) => toCents(500).forEach((_, price) => prices.set(price, price)));
   log.restart(() => entities(Broken));
   log.activate();

@@ -125,6 +125,13 @@ export const TABLES: readonly Mutation[] = [
     test: 'test/state-machine/tables/tables.test.ts',
   },
   {
+    name: 'tables: the sweep stops at an entity that waits for a later one',
+    file: `${STORE}/sweep/sweeps.ts`,
+    find: 'sweep.mustRepeat = true;',
+    replace: 'return;',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+  },
+  {
     name: 'tables: a filter that is undefined selects every row',
     file: 'packages/decoraft/src/base/selection.ts',
     find: 'checkFilters(place, selection, filters);',

@@ -24,7 +24,9 @@ interface Sweep {
   readonly hasRows: boolean;
   /** Whether entities that could not wake wait for another try. */
   readonly isRetry: boolean;
-  /** The key of the last entity that is up to date; empty at the start. */
+  /** Whether an entity needs another visit. The sweep passes it first, because it may wait for the index of a later one. */
+  mustRepeat: boolean;
+  /** The key of the last entity that was visited; empty at the start. */
   after: string;
   /** The log time of the next round. */
   dueMs: number;
@@ -95,7 +97,8 @@ export class Sweeps {
     const sweep = {
       goal,
       hasRows: hasNewRows || earlier?.hasRows === true,
-      isRetry: isRetry || earlier?.isRetry === true,
+      isRetry: isRetry || earlier?.isRetry === true || earlier?.mustRepeat === true,
+      mustRepeat: false,
       after: '',
       dueMs: 0,
     };
@@ -126,13 +129,16 @@ export class Sweeps {
         if (sweep.hasRows) budget -= yield* calls.step(() => tables.rewrite(machine, key, budget));
         // The instance may have further rows, so the next round visits it again.
         if (mustPause()) return;
-        if (records && !(yield* records.migrate(key!))) return;
+        if (records && !(yield* records.migrate(key!))) sweep.mustRepeat = true;
       }
       budget -= instanceCost;
       sweep.after = key ?? '';
       yield;
     }
-    if (keys.length < maxKeys) this.running.delete(machine);
+    if (keys.length === maxKeys) return;
+    if (sweep.mustRepeat)
+      this.running.set(machine, { ...sweep, hasRows: false, isRetry: true, mustRepeat: false, after: '' });
+    else this.running.delete(machine);
   }
 }
 
