@@ -10,7 +10,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     focus: 'splits',
     file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
-    find: '    this.#options.ownership.noteChange(this.machine.id, key);\n',
+    find: '    this.#ownership.noteChange(this.machine.id, key);\n',
     replace: '',
   },
   {

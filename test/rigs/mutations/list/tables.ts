@@ -22,7 +22,7 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: the sweep of entities loses the rows of a migrated Map',
     file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
-    find: 'this.#options.tables.storeInitialRows(awake);',
+    find: 'this.#core.tables.storeInitialRows(awake);',
     replace: '',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },

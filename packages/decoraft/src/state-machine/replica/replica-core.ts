@@ -75,7 +75,8 @@ import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
 import type { Semantics } from '../semantics/versions.js';
 import { bindEvents } from './events/bind-events.js';
-import { EntityStores, type EntityStoresOptions } from '../store/entities/entity-stores.js';
+import type { EntityStoresOptions } from '../store/entities/entity-store.js';
+import { EntityStores } from '../store/entities/entity-stores.js';
 
 /** An entry that is being applied. */
 interface StartedEntry {

@@ -20,12 +20,12 @@
  */
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
 import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
-import type { CacheBudget, MachineRows } from '../../../rows/index.js';
-import { CallFailed, type UserCall, type UserCalls } from '../../replica/execution/user-calls.js';
+import { CallFailed, type UserCall } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
+import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import type { Ownership } from '../../replica/registry/seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { Timer } from '../../replica/timers/timers.js';
@@ -41,7 +41,7 @@ import { decodeRecord, type EndedSession, type EntityHeader, type EntityRecord }
 import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
 import { NO_ENTRIES } from '../../replica/common/stored-entries.js';
 import type { Usage } from '../../replica/common/shortage.js';
-import type { Semantics, SemanticsSource } from '../../semantics/versions.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -59,33 +59,26 @@ export interface ScannedRecord extends EntityRecord {
   readonly bytes: Uint8Array;
 }
 
-export interface EntityStoreOptions {
-  readonly core: SemanticsSource;
-  readonly machine: VersionedMachine;
-  readonly ownership: Ownership;
-  readonly cacheBytes: number;
-  readonly budget: CacheBudget;
-  readonly rows: MachineRows;
-  readonly indexer: MachineIndexes;
+export interface EntityStoresOptions {
+  /** Receives the first entity of more than 1 MB, and each that is twice as large as the last. Must not throw. */
+  readonly onLargeEntity?: (entity: LargeEntity) => void;
+}
+
+/** The members of `ReplicaCore` that entities use. */
+export interface EntityGroup extends ReplicaContext {
+  readonly options: EntityStoresOptions;
   readonly tables: TableStores;
-  readonly calls: UserCalls;
-  /** Called once per release for an entity that cannot wake. */
-  readonly onFailed: (key: string, error: DecoraftError) => void;
-  /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
-  readonly release: (key: string, session: EndedSession) => boolean;
-  /** Returns the index of the entry being applied. */
-  readonly getIndex: () => number;
-  /** Returns the version that the group has activated. */
-  readonly getVersion: () => number;
-  /** Returns `hashBehaviour` of the code that the group has activated. */
-  readonly getBehaviour: () => number;
-  /** Called for the first such entity, and for each that is twice as large as the last. */
-  readonly onLarge: ((entity: LargeEntity) => void) | undefined;
+  readonly commands: {
+    release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;
+  };
 }
 
 /** The entities of one machine. */
 export class EntityStore {
-  readonly #options: EntityStoreOptions;
+  readonly indexer: MachineIndexes;
+  readonly #core: EntityGroup;
+  readonly #ownership: Ownership;
+  readonly #versions: VersionedMachine;
   readonly #rows: EntityRows;
   readonly #cache: EntityCache;
   /** The number of entities by the version of their records. */
@@ -93,33 +86,37 @@ export class EntityStore {
   #largeBytes = LARGE_BYTES;
   #switchCount = 0;
 
-  constructor(options: EntityStoreOptions) {
-    this.#options = options;
-    this.#rows = new EntityRows(options.rows);
-    this.#cache = new EntityCache(options.budget, options.cacheBytes);
+  constructor(core: EntityGroup, machine: VersionedMachine, indexer: MachineIndexes, cacheBytes: number) {
+    this.indexer = indexer;
+    this.#core = core;
+    this.#ownership = core.features.ownership;
+    this.#versions = machine;
+    this.#rows = new EntityRows(core.rows.forMachine(machine.id));
+    this.#cache = new EntityCache(core.rows.cache, cacheBytes);
   }
 
   get machine(): RegisteredMachine {
-    return this.#options.machine.active;
+    return this.#versions.active;
   }
 
   get semantics(): Semantics {
-    return this.#options.core.semantics;
+    return this.#core.semantics;
   }
 
-  get indexer(): MachineIndexes {
-    return this.#options.indexer;
+  /** The `hashBehaviour` of the code that the group has activated. */
+  get #behaviour(): number {
+    return this.#core.machines.activations.of(this.machine.id)?.behaviour ?? 0;
   }
 
   /** The version that the group has activated. */
   get version(): number {
-    return this.#options.getVersion();
+    return this.#core.machines.activations.of(this.machine.id)?.activated.version ?? this.machine.version;
   }
 
   /** The number of entities, of those in the heap, and of those that still have an older version. */
   get status(): { readonly count: number; readonly awake: number; readonly outdated: number } {
     const count = [...this.#counts.values()].reduce((sum, each) => sum + each, 0);
-    const outdated = count - (this.#counts.get(this.#options.getVersion()) ?? 0);
+    const outdated = count - (this.#counts.get(this.version) ?? 0);
     return { count, awake: this.#cache.size, outdated };
   }
 
@@ -134,7 +131,7 @@ export class EntityStore {
    * @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`.
    */
   load(key: unknown): Entity {
-    if (typeof key === 'string') this.#options.ownership.assertHolds(this.machine.id, key);
+    if (typeof key === 'string') this.#ownership.assertHolds(this.machine.id, key);
     const cached = this.#cache.get(key as string);
     this.#cache.trim(cached);
     if (cached?.switchCount === this.#switchCount) {
@@ -200,10 +197,14 @@ export class EntityStore {
   #markFailed(entity: Entity, error: DecoraftError): void {
     if (!entity.exists || this.#hasFailed(entity)) return;
     this.prepareChange(entity);
-    entity.header.failedBehaviour = this.#options.getBehaviour();
+    entity.header.failedBehaviour = this.#behaviour;
     entity.header.hadFault = error instanceof CallFailed;
     this.#markChanged(entity);
-    this.#options.onFailed(entity.key, error);
+    const { effects, visibleIndex: index } = this.#core;
+    const problem = { code: error.code, message: getErrorMessageWithoutCode(error) };
+    effects.addEffects([
+      { kind: 'entity-failed', index, machine: this.machine.name, key: entity.key, ...problem },
+    ]);
   }
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
@@ -220,7 +221,7 @@ export class EntityStore {
   wakeLocally(entity: Entity): RegisteredMachine {
     if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
     if (!entity.machine && entity.failure === undefined)
-      this.#options.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
+      this.#core.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
     if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
     const { failure = 'an earlier build has failed to', key } = entity;
     const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a release of ${this.machine.name} that accepts its state`;
@@ -232,16 +233,15 @@ export class EntityStore {
   }
 
   #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
-    return failedBehaviour !== 0 && failedBehaviour === this.#options.getBehaviour();
+    return failedBehaviour !== 0 && failedBehaviour === this.#behaviour;
   }
 
   /** Returns the first keys of the entities that the active code cannot wake. */
   listFailed(limit: number): readonly string[] {
-    const { getBehaviour, ownership } = this.#options;
     try {
       return this.#rows
-        .listFailed(getBehaviour(), limit)
-        .filter((key) => ownership.holds(this.machine.id, key));
+        .listFailed(this.#behaviour, limit)
+        .filter((key) => this.#ownership.holds(this.machine.id, key));
     } catch {
       // Monitoring must continue after the disk has failed.
       return [];
@@ -251,16 +251,16 @@ export class EntityStore {
   /** Must be called before an entity or its header may change. */
   prepareChange({ key, unsaved }: Entity): void {
     unsaved?.prepareChange();
-    this.#options.ownership.noteChange(this.machine.id, key);
+    this.#ownership.noteChange(this.machine.id, key);
   }
 
   /** Makes the fields that a command has left part of the record. */
   commit(entity: Entity): void {
     const { header } = entity;
-    const version = this.#options.getVersion();
+    const { version } = this;
     // No undo log has seen the results of a constructor or a migration.
     if (!entity.exists || header.version !== version)
-      digestFields(this.#options.calls.digest.running, entity.machine!);
+      digestFields(this.#core.calls.digest.running, entity.machine!);
     if (header.version !== version) {
       if (entity.exists) this.#count(header.version, -1);
       this.#count((header.version = version), 1);
@@ -269,7 +269,7 @@ export class EntityStore {
     entity.record = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
-    header.changedAt = this.#options.getIndex();
+    header.changedAt = this.#core.visibleIndex;
     this.#cache.recount(entity);
     this.#markChanged(entity);
   }
@@ -295,12 +295,11 @@ export class EntityStore {
   /** See `LIST_KEYS`. */
   listKeys(prefix: string, after: string): readonly string[] {
     for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
-    const { ownership } = this.#options;
     const keys: string[] = [];
     // Entities that have moved stay stored for a while.
-    for (let last = after; keys.length < MAX_LISTED_KEYS && ownership.holdsAnyKey;) {
+    for (let last = after; keys.length < MAX_LISTED_KEYS && this.#ownership.holdsAnyKey;) {
       const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
-      keys.push(...page.filter((key) => ownership.holds(this.machine.id, key)));
+      keys.push(...page.filter((key) => this.#ownership.holds(this.machine.id, key)));
       if (page.length < MAX_LISTED_KEYS) break;
       last = page.at(-1)!;
     }
@@ -336,7 +335,7 @@ export class EntityStore {
 
   /** Whether a record from another group has a version that this one has not activated. */
   isNewer(record: Uint8Array): boolean {
-    return decodeRecord(record).header.version > this.#options.getVersion();
+    return decodeRecord(record).header.version > this.version;
   }
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
@@ -353,10 +352,10 @@ export class EntityStore {
 
   /** Removes an entity that another group holds now. Returns false if it is still here. */
   discardIfMoved(key: string): boolean {
-    if (this.#options.ownership.holds(this.machine.id, key)) return false;
+    if (this.#ownership.holds(this.machine.id, key)) return false;
     this.replace(key, undefined);
     // The split deletes the rows of other classes as one range.
-    if (hasPartitions(this.machine.table)) this.#options.tables.destroy({ ...this.machine, key });
+    if (hasPartitions(this.machine.table)) this.#core.tables.destroy({ ...this.machine, key });
     return true;
   }
 
@@ -370,7 +369,7 @@ export class EntityStore {
     const machine = this.machine.id;
     const seen = new Set<string>();
     for (const key of this.#rows.scanScheduled(100)) {
-      const isWanted = !seen.has(key) && this.#options.ownership.holds(machine, key);
+      const isWanted = !seen.has(key) && this.#ownership.holds(machine, key);
       seen.add(key);
       yield isWanted ? this.#readTimers(key).map((timer) => ({ ...timer, machine, key })) : [];
     }
@@ -385,9 +384,7 @@ export class EntityStore {
 
   /** Returns at least the `limit` timers that fire next, in any order. Wakes no entity. */
   listTimers(limit: number): readonly (Timer & { readonly key: string })[] {
-    const keys = this.#rows
-      .listScheduled(limit)
-      .filter((key) => this.#options.ownership.holds(this.machine.id, key));
+    const keys = this.#rows.listScheduled(limit).filter((key) => this.#ownership.holds(this.machine.id, key));
     return keys.flatMap((key) => {
       const next = this.#readTimers(key)
         .toSorted((one, other) => one.dueMs - other.dueMs)
@@ -419,7 +416,7 @@ export class EntityStore {
           this.#postpone(
             this.load(key),
             getUser(timer.principal),
-            timeMs + this.#options.core.semantics.timers.postponeMs,
+            timeMs + this.#core.semantics.timers.postponeMs,
           );
           break;
         }
@@ -439,7 +436,7 @@ export class EntityStore {
       .map((timer) =>
         getUser(timer.principal) === user && timer.dueMs < dueMs ? { ...timer, dueMs } : timer,
       );
-    header.changedAt = this.#options.getIndex();
+    header.changedAt = this.#core.visibleIndex;
     this.#markChanged(entity);
   }
 
@@ -502,7 +499,7 @@ export class EntityStore {
   /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
   decode(stored: StateDecoder | undefined, active: RegisteredMachine): () => void {
     const { counts, timerCount, userBytes } = stored ? decodeEntitiesHead(stored, active.name) : NO_ENTITIES;
-    this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
+    this.#versions.getMigrations({ version: Math.min(...counts.keys()) }, active);
     return () => {
       this.#cache.clear();
       this.#rows.timerCount = timerCount;
@@ -521,7 +518,7 @@ export class EntityStore {
   }
 
   #instantiate(entity: Entity): void {
-    const { machine } = this.#options;
+    const machine = this.#versions;
     try {
       entity.machine = entity.instantiate(machine);
     } catch (thrown) {
@@ -534,7 +531,7 @@ export class EntityStore {
 
   /** Serves the sweep. If the migration throws, the entity keeps its fields. Returns false if it needs another visit. */
   *migrate(key: string): PausableWork<boolean> {
-    const { calls } = this.#options;
+    const { calls } = this.#core;
     const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
@@ -548,7 +545,7 @@ export class EntityStore {
 
   #tryWake(entity: Entity): void {
     try {
-      this.#options.calls.runLogged(this.#describeWake(entity), () => this.wake(entity));
+      this.#core.calls.runLogged(this.#describeWake(entity), () => this.wake(entity));
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       if (thrown instanceof CallFailed) this.#markFailed(entity, thrown);
@@ -560,14 +557,11 @@ export class EntityStore {
     const { machine } = this;
     this.prepareChange(entity);
     try {
-      this.#options.calls.runLogged(
-        { machine, method: `an index of ${machine.name}`, key: entity.key },
-        () => {
-          const awake = this.wake(entity);
-          this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, awake));
-          this.#options.tables.storeInitialRows(awake);
-        },
-      );
+      this.#core.calls.runLogged({ machine, method: `an index of ${machine.name}`, key: entity.key }, () => {
+        const awake = this.wake(entity);
+        this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, awake));
+        this.#core.tables.storeInitialRows(awake);
+      });
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       // `wake` or a verdict has reported the error.
@@ -580,12 +574,14 @@ export class EntityStore {
     return true;
   }
 
-  /** Returns false if the entity keeps a session, which waits for the index of a table. */
+  /** Returns false if the entity keeps a session, which waits for an index. */
   *#releaseAll(key: string, sessions: readonly EndedSession[]): PausableWork<boolean> {
-    const { calls, release } = this.#options;
+    const { calls, commands } = this.#core;
+    const release = (session: EndedSession) =>
+      commands.release(this.machine, session, Number.MAX_SAFE_INTEGER, key);
     const left: EndedSession[] = [];
     for (const session of sessions)
-      if (this.load(key).exists && (yield* calls.step(() => release(key, session)))) left.push(session);
+      if (this.load(key).exists && (yield* calls.step(() => release(session)))) left.push(session);
     const entity = this.load(key);
     if (left.length === 0 || !entity.exists) return true;
     this.prepareChange(entity);
@@ -626,7 +622,7 @@ export class EntityStore {
     if (!entity.find(machine, id)) return false;
     this.prepareChange(entity);
     entity.cancel(machine, id);
-    entity.header.changedAt = this.#options.getIndex();
+    entity.header.changedAt = this.#core.visibleIndex;
     this.#markChanged(entity);
     return true;
   }
@@ -641,7 +637,7 @@ export class EntityStore {
   noteSaved(key: string, bytes: number): void {
     if (bytes <= this.#largeBytes) return;
     this.#largeBytes = 2 * bytes;
-    this.#options.onLarge?.({ machine: this.machine.name, key, bytes });
+    this.#core.options.onLargeEntity?.({ machine: this.machine.name, key, bytes });
   }
 
   /** An entity stays awake if the disk has failed, which stops the node. */

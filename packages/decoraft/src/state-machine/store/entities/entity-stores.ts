@@ -1,22 +1,14 @@
-import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/registry/instances.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import { createEntityInstances } from './entity-instances.js';
-import { EntityStore, type LargeEntity } from './entity-store.js';
+import { type EntityGroup, EntityStore } from './entity-store.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { Messages } from '../../replica/messages/messages.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { EndedSession } from './record.js';
-
-export interface EntityStoresOptions {
-  /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
-  readonly onLargeEntity?: (entity: LargeEntity) => void;
-}
 
 const MAX_NAMED_KEYS = 20;
 
@@ -27,12 +19,7 @@ export interface StoringGroup extends ReplicaContext {
   readonly tables: TableStores;
 }
 
-interface Core extends StoringGroup {
-  readonly options: EntityStoresOptions;
-  readonly commands: {
-    release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;
-  };
-}
+type Core = EntityGroup & StoringGroup;
 
 /** The entities of all machines, with their timers. */
 export class EntityStores {
@@ -48,24 +35,9 @@ export class EntityStores {
   host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
-    const { calls, commands, features, indexes, machines, options, rows, tables } = this.#core;
-    const store = new EntityStore({
-      core: this.#core,
-      ...entityOptions,
-      machine,
-      budget: rows.cache,
-      ownership: features.ownership,
-      rows: rows.forMachine(machine.id),
-      indexer: indexes.add(tables.getStore(machine.id)),
-      tables,
-      calls,
-      onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
-      getIndex: () => this.#core.visibleIndex,
-      getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
-      getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
-      release: (key, session) => commands.release(machine.active, session, Number.MAX_SAFE_INTEGER, key),
-      onLarge: options.onLargeEntity,
-    });
+    const { indexes, tables } = this.#core;
+    const indexer = indexes.add(tables.getStore(machine.id));
+    const store = new EntityStore(this.#core, machine, indexer, entityOptions.cacheBytes);
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
@@ -106,12 +78,5 @@ export class EntityStores {
 
   close(): void {
     for (const store of this.stores.values()) store.close();
-  }
-
-  #reportFailure(machine: string, key: string, error: DecoraftError): void {
-    const code = error.code;
-    const message = getErrorMessageWithoutCode(error);
-    const { effects, visibleIndex: index } = this.#core;
-    effects.addEffects([{ kind: 'entity-failed', index, machine, key, code, message }]);
   }
 }
