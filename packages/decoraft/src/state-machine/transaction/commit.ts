@@ -68,7 +68,8 @@ function finishFields(change: InstanceChange): void {
   rethrowFault();
   fields.commit();
   change.hasFinalFields = true;
-  fields.addChangesTo(group.calls.digest.running);
+  // The store adds all new fields to the digest.
+  if (!record?.hasNewFields) fields.addChangesTo(group.calls.digest.running);
   if (!isDestroyed) record?.charge?.verify(record.entries, changes.totals);
 }
 
