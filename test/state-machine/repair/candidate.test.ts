@@ -1,7 +1,10 @@
+import { Secret } from 'decoraft';
 import {
   CALL_INTERNAL,
   encodeProposal,
   encodeTimestampedProposal,
+  IMPORT_DATA,
+  IMPORT_MACHINE,
   machineId,
   operationId,
   OPERATOR_MACHINE,
@@ -9,7 +12,13 @@ import {
 } from 'decoraft/internal/protocol';
 import type { KeyDifference } from 'decoraft/internal/replay';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type LogEntry, Replica } from 'decoraft/internal/state-machine';
+import {
+  defineOperations,
+  encodeImportedData,
+  getDefinition,
+  type LogEntry,
+  Replica,
+} from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
 import { addVersion, NEXT } from '../../semantics/next-version.js';
@@ -401,6 +410,30 @@ describe('a repair', () => {
       cents: 5,
       roundings: 3,
     });
+  });
+
+  it('keeps the rows from all parts of an import', async () => {
+    class Typed extends BadAccount {}
+    const fields = {
+      cents: 'number',
+      luck: 'number',
+      holder: 'number',
+      lines: '{ $table: Map<number, number> }',
+    };
+    defineRelease(
+      defineOperations(Typed, getDefinition(BadAccount).table, { state: { fields } }),
+      BadAccount,
+    );
+    const bank = new Bank(Typed);
+    for (const [at, links] of [{ next: 'second' }, { link: 'second' }].entries()) {
+      const tables = [{ field: 'lines', rows: [[at, at]] }] as const;
+      const data = new Secret(encodeImportedData({ kind: 'part', fields: {}, tables, timers: [], ...links }));
+      const args = ['accounts', 'ada', data, false, undefined, undefined];
+      bank.log.command(bank.session, createCall(IMPORT_DATA.name, args, IMPORT_MACHINE));
+    }
+    bank.run('deposit', 'ada', 5);
+    expect(bank.repair(await bank.find(1, 1, Typed))).toEqual(['repaired']);
+    expect(bank.read('ada')).toMatchObject({ cents: 5, lines: [0, 1, 5] });
   });
 
   it('reaches the child of a split that has already copied the entity and its rows', async () => {

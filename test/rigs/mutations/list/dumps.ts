@@ -144,6 +144,14 @@ export const DUMPS: readonly Mutation[] = [
     title: 'spellings of PostgreSQL',
   },
   {
+    name: 'import: a repair drops the later parts of an entity',
+    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    find: 'found ??= ',
+    replace: 'found = ',
+    test: 'test/state-machine/repair/candidate.test.ts',
+    title: 'all parts of an import',
+  },
+  {
     name: 'dump: secrets are revealed without a request',
     file: `${SOURCE}/replay/dump/values.ts`,
     find: '= revealsSecrets;',

@@ -24,14 +24,18 @@ type Fields = ImportedFields['fields'];
 /** A table or a Map. */
 type Rows = Pick<Map<unknown, unknown>, 'clear' | 'get' | 'has' | 'set' | 'size'>;
 
-interface WriteContext {
-  readonly codec: ValueCodec;
-  readonly table: ActivatedOperations;
+/** An instance before the import, apart from its fields and rows. */
+export interface FoundInstance {
   readonly timers: TimerStore;
   /** See `ImportedPart`. */
   readonly awaitedLink: string | undefined;
   /** `undefined` for a single machine, which counts as new while it has its initial values. */
   readonly exists: boolean | undefined;
+}
+
+interface WriteContext extends FoundInstance {
+  readonly codec: ValueCodec;
+  readonly table: ActivatedOperations;
   readonly overwrites: boolean;
 }
 

@@ -43,7 +43,7 @@ import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { TimerStore } from '../../replica/timers/timers.js';
 import { Entity } from '../../store/entities/entity.js';
-import { type Bookkeeping, ImportWriter } from './import-writer.js';
+import { type Bookkeeping, type FoundInstance, ImportWriter } from './import-writer.js';
 import { checkImportedData, decodeImportedData, MAX_TIMER_ID } from './imported-data.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
 
@@ -157,7 +157,7 @@ export class Imports implements Feature {
   }
 
   #store(call: Call, position: CommandPosition): Uint8Array {
-    const { codec, commands, entities, options, timers } = this.#core;
+    const { codec, commands, entities, options } = this.#core;
     const [name, givenKey, encoded, overwrites, origin, version] = this.#readArguments(
       call,
     ) as StoreArguments;
@@ -172,22 +172,14 @@ export class Imports implements Feature {
       throw new DecoraftError('NotFound', `${problem}; import it after the upgrade has finished`);
     }
     let writer: ImportWriter | undefined;
-    let exists: boolean | undefined;
+    let found: FoundInstance | undefined;
     const run = (self: RegisteredMachine): Uint8Array => {
       // The method may run again, and then needs its own objects.
       const data = decodeImportedData(readSecret(encoded));
       checkImportedData(table, key, data);
-      const entity = self.timerStore instanceof Entity ? self.timerStore : undefined;
-      const awaitedLink = entity ? entity.header.awaitedLink : this.#awaitedLinks.get(machine.id);
-      exists = entity?.exists;
-      writer = new ImportWriter(self, {
-        codec,
-        table,
-        timers: entity ?? timers,
-        awaitedLink,
-        exists,
-        overwrites,
-      });
+      // A repair repeats the method on a copy, which lacks the bookkeeping of earlier parts.
+      found ??= this.#describe(self);
+      writer = new ImportWriter(self, { codec, table, overwrites, ...found });
       return codec.encode(writer.write(data));
     };
     const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
@@ -196,10 +188,16 @@ export class Imports implements Feature {
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
     if (writer?.bookkeeping) this.#commit({ machine: machine.id, key }, writer.bookkeeping, timeMs);
     // New entities would otherwise push those that are in use out of the cache.
-    if (exists === false) entities.stores.get(machine.id)!.putToSleep(givenKey);
-    if (overwrites && exists !== false)
+    if (found!.exists === false) entities.stores.get(machine.id)!.putToSleep(givenKey);
+    if (overwrites && found!.exists !== false)
       options.onIntervention?.({ machine: machine.id, key }, 'overwritten it by an import');
     return result;
+  }
+
+  #describe({ id, timerStore }: RegisteredMachine): FoundInstance {
+    if (timerStore instanceof Entity)
+      return { exists: timerStore.exists, awaitedLink: timerStore.header.awaitedLink, timers: timerStore };
+    return { exists: undefined, awaitedLink: this.#awaitedLinks.get(id), timers: this.#core.timers };
   }
 
   /** Follows the commit of the fields and rows, and cannot fail. */
