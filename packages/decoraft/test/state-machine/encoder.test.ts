@@ -247,6 +247,11 @@ describe('a row takes the same values as a field', () => {
 
   it('of every supported kind', () => fc.assert(fc.property(graph, expectFrozenCopy)));
 
+  it('with one size for all numbers, so that a user at its quota can change them', () => {
+    const sizes = [0, -0.5, 2 ** 40].map((number) => encodeRowValue(number, 'things').length);
+    expect(new Set(sizes).size).toBe(1);
+  });
+
   const bytes = Buffer.from('abc');
   it.each<[string, unknown]>([
     ['a getter', Object.defineProperty({}, 'now', { get: () => 1, enumerable: true })],

@@ -134,10 +134,8 @@ export class StateDecoder {
         return false;
       case TAG.true:
         return true;
-      case TAG.integer:
-        return this.#reader.u32() | 0;
       case TAG.number:
-        return this.#reader.f64();
+        return this.#number();
       case TAG.bigint:
         return this.#bigint();
       case TAG.text:
@@ -230,6 +228,13 @@ export class StateDecoder {
   #addKey(key: string): string {
     this.#keys.push(key);
     return key;
+  }
+
+  /** V8 would keep an integer from `f64` in an object of its own, and then all values of the same property too. */
+  #number(): number {
+    const number = this.#reader.f64();
+    const integer = number | 0;
+    return Object.is(number, integer) ? integer : number;
   }
 
   #bigint(): bigint {

@@ -83,7 +83,7 @@ const MAX_BYTES = 0xffff_ffff;
  * Equal states give equal bytes, whatever their history: objects are numbered in traversal order, and only
  * the visible bytes of a typed array are written, wherever they are in its buffer.
  *
- * MessagePack cannot take its place: msgpackr recurses, cannot pause, and loses -0, holes and whether an object is frozen.
+ * msgpackr cannot replace this encoder. It recurses, cannot pause, and does not store holes or frozen objects.
  *
  * @param where The name of the state in error messages.
  * @throws DecoraftError `InvalidArgument` with the path to a function, a symbol or an instance of a class.
@@ -201,7 +201,6 @@ export class StateEncoder {
       case 'boolean':
         return void writer.u8(value ? TAG.true : TAG.false);
       case 'number':
-        if (Object.is(value, value | 0)) return void writer.u8(TAG.integer).u32(value);
         // NaN has many representations, and platforms differ in which they produce.
         return void writer.u8(TAG.number).f64(Number.isNaN(value) ? Number.NaN : value);
       case 'bigint':

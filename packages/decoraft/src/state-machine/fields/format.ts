@@ -18,6 +18,7 @@ export const TAG = {
   null: 1,
   false: 2,
   true: 3,
+  /** Always in 8 bytes. So a command that only changes a number in a row adds nothing, and passes a full quota. */
   number: 4,
   bigint: 5,
   /** A string in UTF-8. */
@@ -44,8 +45,6 @@ export const TAG = {
   irregular: 17,
   /** A `Secret`, followed by its text. */
   secret: 18,
-  /** A signed integer of 32 bits. */
-  integer: 19,
   /** Like `knownKey`. The number, which is below {@link SHORT_KEYS}, is added to this tag. */
   shortKey: 64,
   /** A string in ASCII. Its length is added to this tag. */

@@ -1,4 +1,4 @@
-import { compareText, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
 import type { BugSource } from './bugs.js';
@@ -193,7 +193,7 @@ export function getFields(machine: NamedMachine): Readonly<Fields> {
       throwUnsupportedField(String(symbol), 'has a symbol as its name, which cannot be stored: use a string');
     }
   }
-  for (const field of Object.keys(instance).toSorted(compareText)) {
+  for (const field of Object.keys(instance).toSorted()) {
     if (!isState(machine, field)) continue;
     const property = Object.getOwnPropertyDescriptor(instance, field);
     if (isEvent(property?.value)) continue;

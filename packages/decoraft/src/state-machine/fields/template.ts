@@ -1,5 +1,5 @@
 /**
- * A *template* makes copies of one decoded value, about ten times as fast as the decoder.
+ * A *template* makes copies of one decoded value, several times as fast as the decoder.
  *
  * Readers cannot share the value itself, although its objects are frozen. `get(1) === get(1)` would then be true on
  * a replica that has the row in its cache, and false on the others. Dates and bytes cannot even be frozen.

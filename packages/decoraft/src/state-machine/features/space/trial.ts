@@ -11,7 +11,7 @@
  * 1. The class declares whether the command adds data, with `commandsThatAddData`.
  * 2. A trial: the command runs on the real state under an undo log, and is rolled back. `growth.ts` measures what the
  *    command has added. Read that file second.
- * 3. If the undo log cannot record the command, the command runs on a copy of its entity, and the encoded sizes before
+ * 3. If the undo log cannot record the command, the command runs on a copy of its entity, and the weights before
  *    and after are compared. A single machine is never copied, because it may be as large as the whole state.
  *
  * In both trials, the entities that the command calls are weighed before and after, and rolled back too.
@@ -24,7 +24,6 @@ import { type Call, IMPORT_MACHINE, type SessionId } from '../../../protocol/ind
 import { type BoundOperation, describeCommand } from '../../replica/registry/operation.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { encodeMachineState } from '../../fields/machine-state.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { weighAtOnce } from './machine-meters.js';
@@ -129,10 +128,10 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   if (finding || !instances.keys || key === undefined) return finding ?? UNKNOWN;
 
   const copy = instances.keys.copy(key);
-  const bytesBefore = createsEntity ? 0 : encodeMachineState(copy).length;
+  const bytesBefore = createsEntity ? 0 : weighAtOnce(copy);
   const rehearsal = createRehearsal(
     core,
-    (change) => encodeMachineState(copy).length + countRequestedBytes(change) - bytesBefore,
+    (change) => weighAtOnce(copy) + countRequestedBytes(change) - bytesBefore,
   );
   return new Transaction(core, copy, invocation, new Obstacles(position)).rehearse(rehearsal) ?? UNKNOWN;
 }
