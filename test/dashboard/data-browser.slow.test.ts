@@ -56,7 +56,7 @@ it('shows the rows of a table in pages', async () => {
   const path = ['chats', 'a', 'messages'];
   const [, field] = await allRows(DATA, ['chats', 'a']);
   expect(field).toMatchObject({ name: 'messages', type: 'Table of 120' });
-  expect(await allRows(DATA, ['chats'])).toMatchObject([{ Size: expect.stringMatching(/^2\d kB/) }]);
+  expect(await allRows(DATA, ['chats'])).toMatchObject([{ Size: expect.stringMatching(/^19 kB/) }]);
   expect((await allRows(DATA, path)).map(({ key }) => key)).toEqual(texts);
   const [row] = (await page(DATA, path, { filter: '77' })).table!.rows;
   expect((await page(DATA, [...row!.path!, 'text'])).facts.at(-1)?.value).toBe('"77"');
