@@ -1,12 +1,13 @@
-/** A dump shows each entity as a query would, but only wakes those that need a migration. */
-import type { StateMachine } from 'decoraft';
-import { machineId } from 'decoraft/internal/protocol';
+/** Dumps and imports handle records, and only wake an entity for a migration, an index or an access rule. */
+import { event, StateMachine, sub } from 'decoraft';
+import { connect } from 'decoraft/client';
+import { machineId, operationId } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
-import { entities } from 'decoraft/server';
+import { createToken, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { call } from '../../rigs/swarm/feature.js';
 import { defineRelease } from '../../support/releases.js';
-import { decoraft, startCluster, useWorkspace, workspace } from './support.js';
+import { decoraft, secret, startCluster, useWorkspace, workspace } from './support.js';
 import { NewestTeam, Team } from './team.js';
 
 const TEAMS = machineId('teams');
@@ -80,4 +81,36 @@ it('keeps the entities that an import creates out of the cache', async () => {
   workspace.write('teams.jsonl', '{"_key":"blue","budget":1}\n{"_key":"red","budget":2}\n');
   expect(await decoraft('import teams.jsonl --overwrite')).toBe('teams: 1 created, 1 replaced\n');
   expect(node.raft.replica.entities.stores.get(TEAMS)!.status).toMatchObject({ count: 2, awake: 1 });
+});
+
+class Locker extends StateMachine {
+  static override readonly access = (_caller: unknown, _key: string, { tenant }: Locker) => tenant === '';
+
+  tenant = '';
+
+  @sub({ roles: ['guest'] }) onOpened = event<() => string>();
+}
+defineOperations(Locker, 'machine Locker\nsub onOpened(): string', {
+  state: { fields: { tenant: 'string' } },
+});
+
+it('ends a subscription that the rule of an imported entity refuses', async () => {
+  await startCluster(() => ({ machines: { lockers: entities(Locker) } }));
+  const token = await createToken({ secret, id: 'eve', roles: ['guest'] });
+  const eve = await connect([process.env['DECORAFT_ADDRESSES']!], { token });
+  onTestFinished(() => eve.close());
+  const name = 'onOpened';
+  const events = eve.subscribe({
+    machine: 'lockers',
+    operation: operationId(name),
+    name,
+    key: 'a',
+    args: ['a'],
+  });
+  await events.ready;
+  const ended = vi.fn<(error: unknown) => void>();
+  events[Symbol.asyncIterator]().next().catch(ended);
+  workspace.write('lockers.jsonl', '{"_key":"a","tenant":"ada"}\n');
+  expect(await decoraft('import lockers.jsonl')).toBe('lockers: 1 created\n');
+  await expect.poll(() => String(ended.mock.lastCall), { timeout: 20_000 }).toContain('lost its access');
 });

@@ -152,6 +152,22 @@ export const DUMPS: readonly Mutation[] = [
     title: 'all parts of an import',
   },
   {
+    name: 'import: a new entity takes a unique key of another',
+    file: `${SOURCE}/state-machine/transaction/create-record.ts`,
+    find: 'changes.rows.assertUnique();',
+    replace: '',
+    test: COMMANDS,
+    title: 'imports CSV',
+  },
+  {
+    name: 'import: the access rule of a new entity sees its initial fields',
+    file: `${SOURCE}/state-machine/transaction/create-record.ts`,
+    find: ' || group.features.guard?.hasSubscribersToCheck(machine)',
+    replace: '',
+    test: RECORDS,
+    title: 'ends a subscription',
+  },
+  {
     name: 'dump: secrets are revealed without a request',
     file: `${SOURCE}/replay/dump/values.ts`,
     find: '= revealsSecrets;',

@@ -89,7 +89,7 @@ export class InstanceChange implements Running, NotifyingCommand {
   /** The first command on this instance. */
   readonly invocation: Invocation;
   /** The single machine, the entity, or a copy of either. */
-  readonly machine: RegisteredMachine;
+  machine: RegisteredMachine;
 
   fields: ProtectedFields = UNPROTECTED;
   /** Whether {@link fields} can no longer roll back. */

@@ -10,7 +10,8 @@ import {
   readPrincipal,
   writePrincipal,
 } from '../../../protocol/index.js';
-import { getRunning, type ValueCodec } from '../../api/machine.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { EditedInstance } from '../../replica/execution/invocation.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Timer, TimerStore } from '../../replica/timers/timers.js';
@@ -49,11 +50,15 @@ export interface Bookkeeping {
 export class ImportWriter {
   /** Set if {@link write} has stored anything. */
   bookkeeping: Bookkeeping | undefined;
+  readonly #fields: object;
+  readonly #change: EditedInstance;
   readonly #machine: RegisteredMachine;
   readonly #context: WriteContext;
 
-  constructor(machine: RegisteredMachine, context: WriteContext) {
-    this.#machine = machine;
+  constructor(fields: object, change: EditedInstance, context: WriteContext) {
+    this.#fields = fields;
+    this.#change = change;
+    this.#machine = change.machine;
     this.#context = context;
   }
 
@@ -73,7 +78,7 @@ export class ImportWriter {
     if (exists !== false && !replacesOwner && this.#hasFields(fields)) return 'unchanged';
     const hasData = exists ?? !this.#hasInitialValues(fields);
     if (hasData && !overwrites) return 'kept';
-    Object.assign(this.#machine.instance, fields);
+    Object.assign(this.#fields, fields);
     this.#declareOwner(owner);
     return hasData ? 'replaced' : 'created';
   }
@@ -102,7 +107,7 @@ export class ImportWriter {
     // Otherwise, the instance may differ in something that the comparison does not see.
     const isComparable = !hasTimers && (next ?? owner ?? awaitedLink) === undefined;
     if (exists !== false && isComparable && this.#compare(part) === 'unchanged') return 'unchanged';
-    Object.assign(this.#machine.instance, fields);
+    Object.assign(this.#fields, fields);
     this.#declareOwner(owner);
     for (const table of tables) if (table.size > 0) table.clear();
     this.#storePart(part);
@@ -112,7 +117,7 @@ export class ImportWriter {
   #writeLaterPart(part: ImportedPart): ImportStatus {
     const { awaitedLink, exists } = this.#context;
     // The first part has failed, or the entity was destroyed since. The end of this command would create it.
-    if (exists === false) getRunning(this.#machine.instance, 'destroy').destroy();
+    if (exists === false) this.#change.destroy();
     if (part.link !== awaitedLink) return this.#compare(part);
     this.#storePart(part);
     return 'created';
@@ -165,8 +170,9 @@ export class ImportWriter {
   }
 
   #hasFields(fields: Fields, values = fields): boolean {
-    const { instance } = this.#machine;
-    return Object.keys(fields).every((field) => this.#areEqual(Reflect.get(instance, field), values[field]));
+    return Object.keys(fields).every((field) =>
+      this.#areEqual(Reflect.get(this.#fields, field), values[field]),
+    );
   }
 
   #hasInitialValues(fields: Fields): boolean {
@@ -187,10 +193,11 @@ export class ImportWriter {
   }
 
   #getRows(field: string): Rows {
-    return Reflect.get(this.#machine.instance, field) as Rows;
+    const isTable = this.#machine.tables.includes(field);
+    return (isTable ? this.#change.tables!.get(field) : Reflect.get(this.#fields, field)) as Rows;
   }
 
   #declareOwner(owner: unknown): void {
-    if (typeof owner === 'string') getRunning(this.#machine.instance, 'declareOwner').declareOwner(owner);
+    if (typeof owner === 'string') this.#change.declareOwner(owner);
   }
 }

@@ -2,7 +2,8 @@
  * # Imports
  *
  * Stores the fields or rows that an administrator sends: see `protocol/imports.ts`. Like an edit, an import runs as a
- * method that assigns the values. So unique indexes, live queries and splits need no code here.
+ * method that assigns the values. So unique indexes, live queries and splits need no code here. For a new entity, it
+ * assigns them to plain fields, which become the record: see `transaction/create-record.ts`.
  *
  * Data that is already stored counts as imported, so the operator continues an interrupted import by running it again.
  * `imported-data.ts` checks the data, and `import-writer.ts` decides what it replaces.
@@ -34,9 +35,11 @@ import {
   SKIP_ERASED,
   type TimerId,
 } from '../../../protocol/index.js';
+import { getRunning } from '../../api/machine.js';
 import type { Address } from '../../replica/common/delivery.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { Section } from '../../replica/common/sections.js';
+import type { EditedInstance } from '../../replica/execution/invocation.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
@@ -173,16 +176,25 @@ export class Imports implements Feature {
     }
     let writer: ImportWriter | undefined;
     let found: FoundInstance | undefined;
-    const run = (self: RegisteredMachine): Uint8Array => {
+    const edit = (fields: object, change: EditedInstance): Uint8Array => {
       // The method may run again, and then needs its own objects.
       const data = decodeImportedData(readSecret(encoded));
       checkImportedData(table, key, data);
       // A repair repeats the method on a copy, which lacks the bookkeeping of earlier parts.
-      found ??= this.#describe(self);
-      writer = new ImportWriter(self, { codec, table, overwrites, ...found });
+      found ??= this.#describe(change.machine);
+      writer = new ImportWriter(fields, change, { codec, table, overwrites, ...found });
       return codec.encode(writer.write(data));
     };
-    const method = { machine, name: '$import', where: `an import into ${name}`, observer: undefined, run };
+    const run = ({ instance }: RegisteredMachine): Uint8Array =>
+      edit(instance, getRunning(instance, '$import') as EditedInstance);
+    const method = {
+      machine,
+      name: '$import',
+      where: `an import into ${name}`,
+      observer: undefined,
+      edit,
+      run,
+    };
     const result = commands.execute({ method, key, args: call.args }, position);
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);

@@ -145,8 +145,8 @@ export class Shadow {
 
   /** Like {@link run}, for a change that is not a command, such as `sessionEnded()`. */
   repeat({ args, key, method }: Invocation, position: CommandPosition): Output {
-    const { machine, name, run, where } = method;
-    const repeated = { machine: this.getMachine(machine.id), name, where, run, observer: undefined };
+    const { edit, machine, name, run, where } = method;
+    const repeated = { machine: this.getMachine(machine.id), name, where, edit, run, observer: undefined };
     return this.#collect(machine.id, position, () => ({ method: repeated, key, args }));
   }
 

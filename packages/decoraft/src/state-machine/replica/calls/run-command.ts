@@ -10,6 +10,7 @@ import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
 import { type BoundOperation, callHook, describeCommand } from '../registry/operation.js';
 import type { CommandPosition } from '../common/position.js';
 import type { CommandMethod, Invocation } from '../execution/invocation.js';
+import { createRecord } from '../../transaction/create-record.js';
 import { Transaction } from '../../transaction/transaction.js';
 import { CallFailed } from '../execution/user-calls.js';
 import { BuiltinCommand } from '../../transaction/builtin.js';
@@ -246,6 +247,8 @@ export class CommandRunner {
     // Before the call, because a split must note the key also on the replicas that skip the call.
     stored?.store.prepareChange(stored.entity);
     const changes = core.calls.runLogged(describeCommand(method, key, args, position), () => {
+      if (method.edit && stored?.entity.exists === false)
+        return createRecord(core, stored, invocation, obstacles);
       const machine = stored ? stored.store.wake(stored.entity) : core.machines.find(id)!.active;
       obstacles.hasBegun = true;
       const Runner = machine.isTransactional ? Transaction : BuiltinCommand;

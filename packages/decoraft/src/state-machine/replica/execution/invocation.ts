@@ -1,3 +1,4 @@
+import type { Running } from '../../api/machine.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from './open-tables.js';
 
@@ -26,6 +27,14 @@ export interface CommandMethod {
    * @returns The encoded result.
    */
   readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+  /** Set if the method only assigns data. It then creates an entity as a record, in place of {@link run}. */
+  readonly edit?: ((fields: object, change: EditedInstance) => Uint8Array) | undefined;
+}
+
+/** The members of `InstanceChange` that {@link CommandMethod.edit} uses. */
+export interface EditedInstance extends Running {
+  readonly machine: RegisteredMachine;
+  readonly tables: OpenTables | undefined;
 }
 
 /** A method with the instance and the arguments of one command. */

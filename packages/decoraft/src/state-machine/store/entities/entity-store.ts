@@ -258,15 +258,16 @@ export class EntityStore {
   commit(entity: Entity): void {
     const { header } = entity;
     const { version } = this;
-    // No undo log has seen the results of a constructor or a migration.
-    if (!entity.exists || header.version !== version)
-      digestFields(this.#core.calls.digest.running, entity.machine!);
+    const digest = this.#core.calls.digest.running;
+    // No undo log has seen the results of an import, a constructor or a migration.
+    if (!entity.machine) digest.addBytes(entity.state!);
+    else if (!entity.exists || header.version !== version) digestFields(digest, entity.machine);
     if (header.version !== version) {
       if (entity.exists) this.#count(header.version, -1);
       this.#count((header.version = version), 1);
     }
     if (!entity.exists) this.#create(entity);
-    entity.record = undefined;
+    if (entity.machine) entity.record = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
     header.changedAt = this.#core.visibleIndex;

@@ -44,7 +44,7 @@ interface Store extends SemanticsSource {
 export class Entity extends CacheItem implements RowSource, TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
-  /** A record that ends with the current {@link state}. Its header may be outdated. */
+  /** A record that ends with the current {@link state}. Its header may be outdated or missing. */
   record: CompactBytes | undefined;
   /**
    * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
@@ -97,6 +97,11 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
   /** The encoded fields, at `header.version`; `undefined` after a command. */
   get state(): Uint8Array | undefined {
     return this.record === undefined ? undefined : expandBytes(this.record).subarray(-this.#stateBytes);
+  }
+
+  set state(state: Uint8Array) {
+    this.record = state;
+    this.#stateBytes = state.length;
   }
 
   get declaredOwner(): string | undefined {

@@ -27,8 +27,13 @@ export function readEntityData(
   }
   const machine = copyMachine(store.machine, { key });
   const values = migrateState({ state, deletedFields: header.deletedFields }, [], machine);
+  return { machine, fields: toStoredFields(machine, values) };
+}
+
+/** Like `getFields`, for plain values. */
+export function toStoredFields(machine: RegisteredMachine, values: Readonly<Fields>): Fields {
   const fields: Fields = {};
   for (const name of Object.keys(values).toSorted(compareText))
     if (isState(machine, name)) fields[name] = values[name];
-  return { machine, fields };
+  return fields;
 }
