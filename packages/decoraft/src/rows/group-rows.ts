@@ -84,26 +84,28 @@ export class GroupRows {
   /** Call it when the machine is registered. The result stays valid. */
   forMachine(machine: number): MachineRows {
     const prefix = encodeUint32(machine);
+    // With `+`, V8 would build a tree of the parts, which is slower to hash and to compare.
+    const toFullKey = (key: RowKey): RowKey => [prefix, key].join('');
     this.isUsed = true;
     return {
-      get: (key) => (this.hidden.has(machine) ? undefined : this.#store.get(prefix + key)),
-      set: (key, value) => this.#store.set(prefix + key, value),
+      get: (key) => (this.hidden.has(machine) ? undefined : this.#store.get(toFullKey(key))),
+      set: (key, value) => this.#store.set(toFullKey(key), value),
       replace: (key, before, after) => {
         // The caller cannot have seen the value of a hidden row.
-        const current = this.hidden.has(machine) ? this.#store.get(prefix + key) : before;
-        return this.#store.replace(prefix + key, current, after)?.words[0] ?? 0;
+        const current = this.hidden.has(machine) ? this.#store.get(toFullKey(key)) : before;
+        return this.#store.replace(toFullKey(key), current, after)?.words[0] ?? 0;
       },
-      delete: (key) => this.#store.set(prefix + key, undefined),
-      defer: (key, source) => this.#store.defer(prefix + key, source),
-      find: (key) => (this.hidden.has(machine) ? undefined : findRow(this.#store, prefix + key)),
+      delete: (key) => this.#store.set(toFullKey(key), undefined),
+      defer: (key, source) => this.#store.defer(toFullKey(key), source),
+      find: (key) => (this.hidden.has(machine) ? undefined : findRow(this.#store, toFullKey(key))),
       scan: ({ from, isReversed, to }, limit) => {
         if (this.hidden.has(machine)) return { rows: [], stoppedAt: undefined };
-        return scanRows(this.#store, { from: prefix + from, to: prefix + to, isReversed }, limit);
+        return scanRows(this.#store, { from: toFullKey(from), to: toFullKey(to), isReversed }, limit);
       },
       list: (range, limit, maxBytes) => {
         if (this.hidden.has(machine)) return [];
         return this.#store
-          .list({ ...range, from: prefix + range.from, to: prefix + range.to }, limit, maxBytes)
+          .list({ ...range, from: toFullKey(range.from), to: toFullKey(range.to) }, limit, maxBytes)
           .map(([key, value]) => [key.slice(MACHINE_PREFIX_BYTES), value]);
       },
     };

@@ -1,5 +1,5 @@
 import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
-import { createSortedMap, scanMap, type SortedMap } from './memory-database.js';
+import { compareRowKeys, createSortedMap, scanMap, type SortedMap } from './memory-database.js';
 import type { CompactBytes } from './compact-bytes.js';
 import type { RowDigest, RowTotals } from './totals.js';
 
@@ -39,7 +39,7 @@ export class Layer {
   unsavedShare = 0;
   bytes = 0;
   /** A deleted row is `null`. */
-  readonly #changes = new Map<RowKey, Uint8Array | null>();
+  #changes = new Map<RowKey, Uint8Array | null>();
   /** The same changes in order. Only a scan needs them, and most leave the layer before the next one. */
   #sorted: SortedMap<Uint8Array | null> | undefined;
 
@@ -90,14 +90,19 @@ export class Layer {
       batch.push([key, value ?? undefined]);
       if ((bytes += weigh(key, value)) >= BATCH_BYTES) break;
     }
+    // RocksDB starts the search for a key at the one that it has inserted last.
+    batch.sort((left, right) => compareRowKeys(left[0], right[0]));
     if (!database.write(batch)) return false;
-    // Sorting a small rest again costs less than deleting the batch.
-    if (2 * batch.length >= this.#changes.size) this.#sorted = undefined;
+    this.bytes -= bytes;
+    if (this.bytes === 0) {
+      this.#changes = new Map();
+      this.#sorted = undefined;
+      return true;
+    }
     for (const [key] of batch) {
       this.#changes.delete(key);
       this.#sorted?.delete(key);
     }
-    this.bytes -= bytes;
     return true;
   }
 }

@@ -3,8 +3,11 @@ import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/inde
 
 export type SortedMap<Value> = BTreeEx<RowKey, Value>;
 
+export const compareRowKeys = (left: RowKey, right: RowKey): number =>
+  left < right ? -1 : left === right ? 0 : 1;
+
 export function createSortedMap<Value>(entries?: [RowKey, Value][]): SortedMap<Value> {
-  return new BTreeEx<RowKey, Value>(entries, (left, right) => (left < right ? -1 : left === right ? 0 : 1));
+  return new BTreeEx<RowKey, Value>(entries, compareRowKeys);
 }
 
 export function* scanMap<Value>(
