@@ -1,6 +1,5 @@
 import type { Mutation } from '../mutation.js';
 
-const CALLS = 'packages/decoraft/src/state-machine/replica/calls';
 const test = 'test/state-machine/access/nodes.test.ts';
 
 /** One user reaches what belongs to another. */

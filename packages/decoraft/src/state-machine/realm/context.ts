@@ -1,7 +1,7 @@
 /**
  * # The context of a call
  *
- * All that the code of a machine reaches without receiving it: the time, random numbers, `this.context`, tables, other
+ * The code of a machine uses more than its arguments: the time, random numbers, `this.context`, tables, other
  * entities, and the values of its modules. Calls are synchronous, so one variable holds the current context.
  *
  * A nested call has a context of its own, and inherits none of those. A time limit may end it without its `finally`

@@ -34,7 +34,7 @@ class Totals {
   entities = 0;
 }
 
-/** All that one run of a command has changed. Only its fields are in place before the commit. */
+/** The changes of one run of a command. Only the fields are in place before the commit. */
 export class Changes {
   readonly group: CommandGroup;
   readonly obstacles: Obstacles;

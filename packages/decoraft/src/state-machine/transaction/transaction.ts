@@ -77,7 +77,7 @@ export class Transaction implements Command, OpenTransaction {
   readonly invocation: Invocation;
   readonly obstacles: Obstacles;
   readonly position: CommandPosition;
-  /** Those of the latest run of the method. */
+  /** The changes of the latest run of the method. */
   changes: Changes;
   readonly #nested: NestedCalls;
   /** Whether instances get undo logs, instead of checkpoints. */

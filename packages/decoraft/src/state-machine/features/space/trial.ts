@@ -120,8 +120,8 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const machine = instances.read(key);
   const growth = new GrowthObserver(machine.instance);
   const finding = new Transaction(core, machine, invocation, new Obstacles(position)).rehearse(
-    createRehearsal(core, ({ fields, timers }) =>
-      createsEntity ? Infinity : growth.countBytes(fields.log!, timers.requestedArguments),
+    createRehearsal(core, ({ fields: { log }, timers }) =>
+      createsEntity || !log ? Infinity : growth.countBytes(log, timers.requestedArguments),
     ),
     growth,
   );
