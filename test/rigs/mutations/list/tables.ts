@@ -7,9 +7,9 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
     file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
-    find: '    this.group = group;\n    this.obstacles = obstacles;\n  }',
-    replace:
-      '    this.group = group;\n    this.obstacles = obstacles;\n    this.rows = obstacles.rows ??= this.rows;\n  }',
+    find: 'this.tables = group.tables.open(original, obstacles, rows);',
+    replace: `this.tables = obstacles[original.name + original.key] ??= group.tables.open(original, obstacles, rows);
+      changes.rows = this.tables?.changes ?? rows;`,
     test: 'test/state-machine/tables/tables.test.ts',
   },
   {
