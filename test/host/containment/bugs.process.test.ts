@@ -110,7 +110,7 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
 
       expect(await getListedFault('the migration of note', undefined)).toMatch(BUGS.loop);
       for (const method of [
-        'the migration or a hook of notes',
+        'the constructor or migration of notes',
         'an index of tags',
         'the migration of the rows of sheets',
       ])
