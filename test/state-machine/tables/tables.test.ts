@@ -2,7 +2,7 @@ import { table } from 'decoraft';
 import type { SessionId } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { Board, Chat, Club } from './generated/operations.js';
 import { define, Scripted, TableLog, Words } from './table-log.js';
 
@@ -150,6 +150,22 @@ it('a command may swap two unique keys, but not take back one that it has passed
     'AlreadyExists',
   );
   expect(log.read(({ names }) => [names.get(1), names.size])).toEqual(['bob', 2]);
+});
+
+it('a command that uses a table as a stack searches for the last key only once', () => {
+  const log = new TableLog(() => new Words());
+  log.run((self) => self.add(10));
+  const scan = vi.spyOn(log.replica.tables.listUsed()[0]!, 'scan');
+  log.run(({ words }) => {
+    for (let key = 9; key > 1; key--) {
+      words.delete(key);
+      words.set(100 - key, 'pushed');
+      words.delete(100 - key);
+    }
+  });
+  expect(scan).toHaveBeenCalledOnce();
+  log.run(({ words }) => words.set(1, 'replaced'));
+  expect(log.read(({ words }) => words.size)).toBe(2);
 });
 
 it('refuses classes whose tables cannot work', () => {

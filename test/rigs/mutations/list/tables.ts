@@ -112,9 +112,9 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: a directory keeps a deleted key',
-    file: `${STORE}/tables/table-rows.ts`,
-    find: 'lastKey = this.#findKeyBefore(key);',
-    replace: 'this.#findKeyBefore(key);',
+    file: `${STORE}/row-changes.ts`,
+    find: 'lastKey: last!.key.slice(from.length)',
+    replace: 'lastKey: last!.key && head.lastKey',
     test: 'test/state-machine/tables/tables.test.ts',
   },
   {

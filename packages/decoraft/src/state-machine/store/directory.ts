@@ -46,7 +46,7 @@ export interface TableHead {
   readonly size: number;
   /** The sum of `StoredRow.weight` of all rows. */
   readonly bytes: number;
-  /** The greatest encoded key. */
+  /** The greatest encoded key. Until the commit, it may be a key that the transaction has deleted. */
   readonly lastKey: RowKey;
   /** All rows fit at least this version of the machine, even those whose own `version` is lower. */
   readonly version: number;

@@ -22,7 +22,7 @@ import {
 } from '../../rows/index.js';
 import { initialRows } from '../fields/table-fields.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { Directory } from './directory.js';
+import type { Directory, TableHead } from './directory.js';
 import { findKeyStart, VALUES } from './keys.js';
 import type { MachineStore } from './machine-store.js';
 
@@ -145,11 +145,26 @@ export class Draft {
       if (isChanged) hash = (hash + store.replace(key, before, after)) | 0;
     }
     for (const { after, before, machine } of this.directories) {
-      if (after !== before) hash = (hash + store.replaceDirectory(machine.key, before, after)) | 0;
       initialRows.delete(machine.instance);
+      if (after === before) continue;
+      const heads = after.heads.map((head) => this.#correctLastKey(head));
+      hash = (hash + store.replaceDirectory(machine.key, before, { ...after, heads })) | 0;
     }
     if (hash !== 0) store.core.calls.digest.running.addWord(hash);
     for (const { machine, message } of this.duplicates) store.reportRow(machine, 'AlreadyExists', message);
+  }
+
+  /**
+   * A deleted key may be personal data, so the head must not keep it. Must follow the storing of the rows: a search at
+   * each deletion would pass all earlier deletions again.
+   */
+  #correctLastKey(head: TableHead): TableHead {
+    const from = head.prefix + VALUES;
+    const to = from + head.lastKey;
+    const change = this.#rows.get(to);
+    if (!change || change.after) return head;
+    const [last] = this.store.scan({ from, to, isReversed: true }, 1);
+    return { ...head, lastKey: last!.key.slice(from.length) };
   }
 
   *#merge(range: RowRange, expectedCount: number): Iterable<MachineRow> {

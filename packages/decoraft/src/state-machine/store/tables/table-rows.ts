@@ -125,15 +125,8 @@ export class TableRows {
       this.indexRows.update(key, before?.entries ?? NO_ENTRIES, after?.entries ?? NO_ENTRIES, unique);
     const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
     const bytes = head.bytes + (after?.weight ?? 0) - (before?.weight ?? 0);
-    let lastKey = key > head.lastKey ? key : head.lastKey;
-    // A deleted key may be personal data, so the head must not keep it.
-    if (!after && key === lastKey && size > 0) lastKey = this.#findKeyBefore(key);
+    const lastKey = key > head.lastKey ? key : head.lastKey;
     if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes, lastKey });
     if (size === 0) tables.removeHead(name);
-  }
-
-  #findKeyBefore(key: RowKey): RowKey {
-    const [row] = this.scan({ from: VALUES, to: VALUES + key, isReversed: true }, 1);
-    return this.getPosition(row!, VALUES);
   }
 }
