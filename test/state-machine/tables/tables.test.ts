@@ -168,6 +168,23 @@ it('a command that uses a table as a stack searches for the last key only once',
   expect(log.read(({ words }) => words.size)).toBe(2);
 });
 
+it('clear() stays fast after many unique keys, which still count', { tags: 'slow', timeout: 15_000 }, () => {
+  const listSeats = (hall: number) => Array.from({ length: 1_000 }, (_, seat) => 1_000 * hall + seat);
+  class Halls extends Words {
+    halls = table<number, number, 'seat'>({ indexes: { seat: { keys: listSeats, unique: true } } });
+  }
+  define(Halls);
+  const log = new TableLog<Halls>(() => new Halls());
+  const fill = ({ halls, values }: Halls): void => {
+    for (let key = 0; key <= 30; key++) halls.set(key, key % 30);
+    for (let round = 0; round < 4_900; round++) {
+      values.set('round', round);
+      values.clear();
+    }
+  };
+  expect(() => log.run(fill)).toThrow('AlreadyExists');
+});
+
 it('refuses classes whose tables cannot work', () => {
   const start = (type: new () => Scripted) => () => testMachine(new (define(type))());
   expect(

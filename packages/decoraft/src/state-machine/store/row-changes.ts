@@ -38,6 +38,8 @@ export interface DirectoryChange extends Change<Directory> {
 /** An entry that a command has added to a unique index. */
 interface Claim {
   readonly index: { readonly id: string; readonly name: string; readonly place: string };
+  /** The prefix of the table; empty for an index over entities. */
+  readonly scope: RowKey;
   readonly entry: RowKey;
   /** The row that exists while the key of the entry has several holders. */
   readonly duplicateMark: RowKey;
@@ -76,7 +78,9 @@ export class Draft {
   readonly store: MachineStore;
   /** One for each instance whose tables were used. */
   readonly directories: DirectoryChange[] = [];
-  claims: Claim[] = [];
+  readonly claims: Claim[] = [];
+  /** The prefixes of the tables that were emptied. Their claims no longer count. */
+  emptiedTables: Set<RowKey> | undefined;
   /** Describes the older rows with equal unique keys that a rewrite has found. The commit reports them. */
   readonly duplicates: { readonly machine: RegisteredMachine; readonly message: string }[] = [];
   /** `undefined` stands for no row. */
@@ -124,7 +128,8 @@ export class Draft {
 
   /** Only new entries count: a holder may keep a duplicate from before its index was unique. */
   assertUnique(): void {
-    for (const { duplicateMark, entry, index } of this.claims) {
+    for (const { duplicateMark, entry, index, scope } of this.claims) {
+      if (this.emptiedTables?.has(scope)) continue;
       const { after, before } = this.#rows.get(entry)!;
       if (before || !after || !this.find(duplicateMark)) continue;
       const message = `${index.place}: this value is already taken; choose another one`;

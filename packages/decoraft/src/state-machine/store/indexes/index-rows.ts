@@ -99,7 +99,13 @@ export class IndexRows {
       if (old) continue;
       this.#noteMove(entry, 1);
       const index = entry.key !== FAILED && unique.find(({ id }) => id === entry.index);
-      if (index) this.#draft.claims.push({ index, entry: row, duplicateMark: this.#toMark(entry) });
+      if (index)
+        this.#draft.claims.push({
+          index,
+          scope: this.#scope,
+          entry: row,
+          duplicateMark: this.#toMark(entry),
+        });
     }
   }
 

@@ -177,7 +177,8 @@ export class InstanceTables implements OpenTables {
     if (!head) return;
     const heads = directory.heads.filter((other) => other !== head);
     this.open().after = { ...directory, hasGarbage: directory.hasGarbage || head.size > 0, heads };
-    if (head.size > 0) draft.claims = draft.claims.filter(({ entry }) => !entry.startsWith(head.prefix));
+    draft.emptiedTables ??= new Set();
+    draft.emptiedTables.add(head.prefix);
   }
 
   /** Drops and renames tables as the releases since `stored` have declared, and starts their rewrites. Reads no row. */
