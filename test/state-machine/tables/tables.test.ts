@@ -185,6 +185,12 @@ it('clear() stays fast after many unique keys, which still count', { tags: 'slow
   expect(() => log.run(fill)).toThrow('AlreadyExists');
 });
 
+it.each(['size', 'keys'])('a row ignores the own property %s of a Map, as a field does', (name) => {
+  const log = new TableLog(() => new Words());
+  log.run(({ values }) => values.set('map', Object.defineProperty(new Map([[1, 2]]), name, { value: 5 })));
+  expect(log.read(({ values }) => values.get('map'))).toEqual(new Map([[1, 2]]));
+});
+
 it('refuses classes whose tables cannot work', () => {
   const start = (type: new () => Scripted) => () => testMachine(new (define(type))());
   expect(

@@ -258,7 +258,7 @@ export class StateEncoder {
   #begin(container: Container): OpenContainer {
     const isIrregular = this.#irregular?.has(container);
     if (!isIrregular && (container instanceof Map || container instanceof Set))
-      return this.#beginCollection(container);
+      return this.#beginCollection(this.#isRow ? copyCollection(container) : container);
     const image = this.#images.getObject(container);
     if (this.#isRow) this.#checkRow(describeIrregularity(image));
     if (isIrregular) return this.#beginIrregular(container, image);
@@ -368,6 +368,11 @@ export class StateEncoder {
     const path = pathTo(this.#root, owner, segment);
     throw new DecoraftError('InvalidArgument', `${this.#where}${path} ${what}`);
   }
+}
+
+/** The copy lacks the own properties of the user's collection, which could hide its `size` or its methods. */
+function copyCollection(collection: Collection): Collection {
+  return collection instanceof Map ? new Map(collection) : new Set(collection);
 }
 
 /** Iterates over an image from a position on. */
