@@ -90,6 +90,15 @@ const viewPage = ({ replica }: SharedLog, tenant: string): unknown =>
   view(replica, 'ada', 'cards.byTag', [{ prefix: [tenant], limit: 1 }]).read();
 
 describe('access', () => {
+  it('is not refused for good by a node that has stopped', () => {
+    const probes = new Probes();
+    probes.guard('root', () => {
+      probes.replica.rows.close();
+      return at('a', isNegative);
+    });
+    expect(probes.view(readValue).read()).toBe('Unavailable');
+  });
+
   it('is checked at each level of a current result, also after a remembered refusal', () => {
     const probes = new Probes();
     probes.guard('a', isAda);

@@ -153,9 +153,9 @@ export class GroupRows {
     if (this.#store.failure) throw this.#store.failure;
   }
 
-  /** Like {@link assertHealthy}, with an error for clients. */
+  /** Throws an error for clients if any read has failed, whose error the user's code may have caught. */
   assertReadable(): void {
-    if (this.#store.failure) this.#store.use(() => undefined);
+    if (this.#store.failure || this.#store.wasUsedAfterClose) this.#store.use(() => undefined);
   }
 
   close(): void {

@@ -25,6 +25,7 @@ const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
 export class RowStore {
   /** The first error of the database. It is local to this node, and a command may have caught it. */
   failure: DecoraftError | undefined;
+  wasUsedAfterClose = false;
   readonly cache: RowCache;
   readonly #database: RowDatabase;
   /** The oldest first. Each but the last belongs to an open view. */
@@ -157,6 +158,7 @@ export class RowStore {
 
   /** @throws DecoraftError `Unavailable` after a {@link failure}, so that clients continue on another node. */
   use<Result>(work: (database: RowDatabase) => Result): Result {
+    this.wasUsedAfterClose = this.#isClosed;
     if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node has stopped');
     try {
       if (!this.failure) return work(this.#database);

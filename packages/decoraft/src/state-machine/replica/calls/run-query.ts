@@ -140,6 +140,8 @@ export class QueryRunner {
       return work(nested);
     } finally {
       nested.close();
+      // A rule that could not read has refused, although another node may admit its caller.
+      this.#options.rows.assertReadable();
     }
   }
 
