@@ -533,7 +533,10 @@ export class EntityStore {
   /** Serves the sweep. If the migration throws, the entity keeps its fields. Returns false if it needs another visit. */
   *migrate(key: string): PausableWork<boolean> {
     const { calls } = this.#core;
-    const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
+    const { exists, header } = this.load(key);
+    // The `sessionEnded()` of an earlier entity of this round may have destroyed it.
+    if (!exists) return true;
+    const { endedSessions, entries, failedBehaviour, version } = header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
     // Queries may evict the entity while a step is suspended.
