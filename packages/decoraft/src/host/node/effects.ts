@@ -24,7 +24,7 @@ const FAILURES = {
   'session-end-failed': 'a machine failed as a session ended',
   'cleanup-failed': 'an entity was erased without its cleanup',
   'entity-failed': 'an entity could not be woken, migrated or indexed',
-  'row-failed': 'a row of a table could not be migrated or indexed',
+  'row-failed': 'a row of a table could not be migrated or indexed, or is a duplicate',
   'error-withheld': 'a workflow or one of its steps failed',
 } as const;
 
