@@ -99,28 +99,39 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
 
   it('each bug in a migration or a new index fails only the data that causes it', async () => {
     await withCluster(async () => {
-      await app.single(backend, 'Note').add('loop');
       for (const type of ['Note', 'Tag', 'Sheet'])
         for (const bug of [...ALL_BUGS, 'none']) await app.entities(backend, type).get(bug).add(bug);
-      await app.release(SECOND_RELEASE);
-      for (const node of cluster.nodes) {
-        await node.kill('SIGTERM');
-        await cluster.whenReady();
-      }
-
-      expect(await getListedFault('the migration of note', undefined)).toMatch(BUGS.loop);
+      await deploySecondRelease();
       for (const method of [
         'the constructor or migration of notes',
         'an index of tags',
         'the migration of the rows of sheets',
       ])
         for (const bug of ALL_BUGS) expect(await getListedFault(method, bug), method).toMatch(BUGS[bug]);
-      expect(await app.single(backend, 'Note').count()).toBe('loop'.length);
       expect(await app.entities(backend, 'Note').get('none').count()).toBe(1);
       await expect(app.entities(backend, 'Note').get('loop').count()).rejects.toThrow('cannot wake');
     });
   });
+
+  it('a bug in the migration of a single machine keeps the old release', async () => {
+    app.project.remove();
+    app = await BuggyApp.build();
+    await withCluster(async () => {
+      await app.single(backend, 'Note').add('loop');
+      await deploySecondRelease();
+      expect(await getListedFault('the migration of note', undefined)).toMatch(BUGS.loop);
+      expect(await app.single(backend, 'Note').count()).toBe('loop'.length);
+    });
+  });
 });
+
+async function deploySecondRelease(): Promise<void> {
+  await app.release(SECOND_RELEASE);
+  for (const node of cluster.nodes) {
+    await node.kill('SIGTERM');
+    await cluster.whenReady();
+  }
+}
 
 async function withCluster(story: () => Promise<void>): Promise<void> {
   cluster = await SupervisedCluster.start(app, { callTimeoutMs: 100, heapMebibytes: 256 });
