@@ -174,7 +174,7 @@ export class Imports implements Feature {
       const problem = `the data is for version ${version} of ${name}, but the group now runs version ${table.activated.version}`;
       throw new DecoraftError('NotFound', `${problem}; import it after the upgrade has finished`);
     }
-    let writer: ImportWriter | undefined;
+    let bookkeeping: Bookkeeping | undefined;
     let found: FoundInstance | undefined;
     const edit = (fields: object, change: EditedInstance): Uint8Array => {
       // The method may run again, and then needs its own objects.
@@ -182,8 +182,11 @@ export class Imports implements Feature {
       checkImportedData(table, key, data);
       // A repair repeats the method on a copy, which lacks the bookkeeping of earlier parts.
       found ??= this.#describe(change.machine);
-      writer = new ImportWriter(fields, change, { codec, table, overwrites, ...found });
-      return codec.encode(writer.write(data));
+      const writer = new ImportWriter(fields, change, { codec, table, overwrites, ...found });
+      const statuses = writer.write(data);
+      // The checks of development repeat the method on some replicas only, and a fault may end that run early.
+      bookkeeping ??= writer.bookkeeping;
+      return codec.encode(statuses);
     };
     const run = ({ instance }: RegisteredMachine): Uint8Array =>
       edit(instance, getRunning(instance, '$import') as EditedInstance);
@@ -198,7 +201,7 @@ export class Imports implements Feature {
     const result = commands.execute({ method, key, args: call.args }, position);
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
-    if (writer?.bookkeeping) this.#commit({ machine: machine.id, key }, writer.bookkeeping, timeMs);
+    if (bookkeeping) this.#commit({ machine: machine.id, key }, bookkeeping, timeMs);
     // New entities would otherwise push those that are in use out of the cache.
     if (found!.exists === false) entities.stores.get(machine.id)!.putToSleep(givenKey);
     if (overwrites && found!.exists !== false)
