@@ -99,8 +99,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: the rows of a cleared table keep their unique keys',
     file: `${STORE}/tables/instance-tables.ts`,
-    find: '!entry.startsWith(head.prefix)',
-    replace: 'entry',
+    find: 'draft.emptiedTables.add(head.prefix);',
+    replace: '',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {
