@@ -12,8 +12,8 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: a page includes entities that have moved',
     test: 'test/state-machine/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/state-machine/store/indexes/machine-indexes.ts',
-    find: 'if (ownership.holds(this.#store.id, entity))',
+    file: 'packages/decoraft/src/state-machine/store/indexes/open-index.ts',
+    find: 'if (ownership.holds(store.id, entity))',
     replace: 'if (entity)',
   },
   {

@@ -6,8 +6,8 @@
  * in its midst needs no special case. The sweep that migrates entities also adds and removes their entries.
  *
  * - `index-rows.ts` is the engine, which the indexes of tables share.
- * - `read-entry.ts` runs the index methods. `machine-indexes.ts` passes their entries to the engine, and reads pages.
- * - `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
+ * - `read-entry.ts` runs the index methods. `machine-indexes.ts` passes their entries to the engine.
+ * - `open-index.ts` reads pages. `protocol/indexes.ts` merges the pages of the parts of a split, in the client.
  */
 import { DecoraftError } from '../../../base/index.js';
 import { hasPartitions, isIndex, type MachineId } from '../../../protocol/index.js';

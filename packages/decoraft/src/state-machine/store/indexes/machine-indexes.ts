@@ -1,11 +1,5 @@
+import { getErrorMessageWithoutCode } from '../../../base/index.js';
 import {
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  type RowKey,
-  type RowRange,
-} from '../../../base/index.js';
-import {
-  checkIndexRange,
   COUNT_PART,
   createBuildingError,
   findIndexPartition,
@@ -14,44 +8,29 @@ import {
   INDEX_PART,
   type IndexRange,
   isLocalIndex,
-  MAX_PAGE_BYTES,
   type OperationTable,
-  parseCursors,
-  type PartItem,
   type PartPage,
   UNIQUE_PART,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import type { Obstacles } from '../../replica/execution/obstacles.js';
-import { decodeKey, decodeText, encodeText, type RowDecoder, toRowRange } from '../../../rows/index.js';
+import { decodeText, encodeText } from '../../../rows/index.js';
 import type { Entries } from '../../replica/common/stored-entries.js';
-import { COVERAGE, ENTRY } from '../keys.js';
+import { COVERAGE } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft, RowChanges } from '../row-changes.js';
 import {
   createIndexId,
   decodeCount,
   FAILED,
-  ID_LENGTH,
   type Index,
   IndexRows,
   type IndexSet,
   toIndexSet,
 } from './index-rows.js';
+import { OpenIndex } from './open-index.js';
 import { type EntityIndex, runIndexMethods } from './read-entry.js';
-
-/** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
-const MAX_SKIPPED = 4_000;
-
-/** The memory of a decoded item, without its texts and bytes. */
-const ITEM_BYTES = 480;
-
-/** All pages share an item. The user's code only receives the copy that `mergePages` makes. */
-const ITEMS: RowDecoder<PartItem> = {
-  decode: ({ key, value }) => toItem(key, value.slice()),
-  weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
-};
 
 export interface IndexStatus {
   readonly machine: string;
@@ -62,12 +41,6 @@ export interface IndexStatus {
   readonly failed: readonly string[];
   /** For the first keys that a unique index has several times: the first entities with each. */
   readonly duplicates: readonly (readonly string[])[];
-}
-
-/** An index that is built. Both methods throw `InvalidArgument` for an invalid range. */
-export interface OpenIndex {
-  readPage(range: IndexRange): PartPage;
-  count(range: IndexRange): number;
 }
 
 /** The indexes of one class of entities. */
@@ -204,49 +177,7 @@ export class MachineIndexes {
     if (!index)
       throw createBuildingError(`the index ${where} is built when the group has upgraded to its release`);
     this.#assertBuilt(index);
-    const draft = changes.getDraft(this.#store);
-    return {
-      readPage: (range) => this.#readPage(draft, index, range),
-      count: (range) => countRange(draft, index, range),
-    };
-  }
-
-  #readPage(draft: Draft, index: Index, range: IndexRange): PartPage {
-    const { ownership } = this.#core.features;
-    const { id, name, place } = index;
-    const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
-    if (range.count && !isOfOnePartition && ownership.isPurging)
-      throw createBuildingError(`the counts of ${place} still include the entities that a split has moved`);
-    checkIndexRange(range, place);
-    const selected = toRowRange(
-      { base: ENTRY + id, kind: 'index', place },
-      range,
-      parseCursors(id, range, place),
-    );
-    return {
-      id,
-      ...this.#readItems(draft, selected, range.limit),
-      isIncomplete: new IndexRows(draft).listFailed(id, 1).length > 0,
-      children: isOfOnePartition ? [] : ownership.children,
-      ...(range.count && { count: countRange(draft, index, range) }),
-    };
-  }
-
-  #readItems(draft: Draft, selected: RowRange, limit: number): Pick<PartPage, 'end' | 'items'> {
-    const { ownership } = this.#core.features;
-    const items: PartItem[] = [];
-    let skipped = 0;
-    let bytes = 0;
-    for (const row of ownership.holdsAnyKey ? draft.scan(selected, limit + 1) : []) {
-      const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
-      const [position, entity, , value] = item;
-      if (ownership.holds(this.#store.id, entity)) items.push(item);
-      else skipped += 1;
-      bytes += position.length + value.length;
-      if (items.length > limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
-        return { items, end: position };
-    }
-    return { items, end: null };
+    return new OpenIndex(changes.getDraft(this.#store), index, this.#table);
   }
 
   /** If a range lies in a partition that has moved, returns an empty page that leads to the child with that partition. */
@@ -292,19 +223,6 @@ const covers = (entries: Entries, id: string): boolean => entries.some(({ index 
 /** Returns the ID of each index once. The entries of one index are adjacent. */
 const listIds = (entries: Entries): readonly string[] =>
   entries.filter(({ index }, at) => index !== entries[at + 1]?.index).map(({ index }) => index);
-
-function countRange(draft: Draft, index: Index, { max, min, prefix = [], startsWith }: IndexRange): number {
-  if ([max, min, startsWith].every((filter) => filter === undefined))
-    return new IndexRows(draft).count(index, prefix);
-  const message = `${index.place}: only a prefix has a count; omit min, max and startsWith`;
-  throw new DecoraftError('InvalidArgument', message);
-}
-
-function toItem(row: RowKey, value: Uint8Array): PartItem {
-  const position = row.slice(ENTRY.length + ID_LENGTH);
-  const [key, keyEnd] = decodeKey(position, 0);
-  return [position, decodeText(position.slice(keyEnd)), key, value];
-}
 
 function listIndexes(table: Pick<OperationTable, 'code'>, machine: string): readonly EntityIndex[] {
   const fingerprint = table.code?.fingerprint ?? {};
