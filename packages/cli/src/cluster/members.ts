@@ -60,9 +60,6 @@ function listProblems(info: GroupInfo): readonly string[] {
       (name) => `${name} has paused runs; run \`decoraft runs list ${name} --state paused\`.`,
     ),
     ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
-    ...(info.indexesWithDuplicates ?? []).map(
-      (name) => `The unique index ${name} has duplicates; the console names the entities.`,
-    ),
   ];
 }
 

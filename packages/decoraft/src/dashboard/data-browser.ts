@@ -19,7 +19,6 @@ import {
 
 type Page = DashboardPage<AnyMachine>;
 
-const MAX_NAMED_KEYS = 5;
 const VALUE_COLUMNS = {
   name: { title: 'Name' },
   type: { title: 'Type' },
@@ -98,13 +97,10 @@ function listMachines(
 }
 
 function showEntities(machine: InspectedMachine, request: DataRequest, clock: Clock): Page {
-  const { id, inspector, replica } = machine;
-  const statuses = replica.indexes.machines.get(id)!.getStatus(MAX_NAMED_KEYS);
-  const missing = statuses.find(({ index }) => index === request.index)?.failed;
+  const { inspector, replica } = machine;
   return {
     facts: [
       { title: 'Entities', type: 'count', value: inspector.entities!.count },
-      { title: 'This index lacks at least', tone: 'warn', value: missing?.join(', ') || undefined },
       { title: 'Further entities in', value: describeOtherParts(replica.split) },
     ],
     table: showList(listEntities(machine, request), request, clock),

@@ -17,7 +17,7 @@ export interface InspectedMachine {
 export function listEntities({ id, inspector, replica }: InspectedMachine, request: DataRequest): ItemList {
   const { after = '', filter = '', index } = request;
   const indexer = replica.indexes.machines.get(id)!;
-  const indexes = indexer.getStatus(1).map((status) => status.index);
+  const indexes = indexer.names;
   const toItem = (key: string | undefined) => (key === undefined ? undefined : readEntity(inspector, key));
   if (index) {
     const readByIndex: ItemList['readNext'] = (cursor) => {

@@ -438,8 +438,6 @@ export interface GroupInfo {
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;
   readonly hasFailedEntities?: boolean;
-  /** The unique indexes whose build has found entities that share a key, as `machine.index`. */
-  readonly indexesWithDuplicates?: readonly string[];
   /** The machines whose timers, messages and runs an operator has paused. */
   readonly pausedMachines?: readonly string[];
   /** The workflows that have at least one paused run. Only the leader lists them. */
@@ -464,6 +462,16 @@ export interface GroupInfo {
   readonly backup?: BackupState;
 }
 
+/** An index that a group builds before it switches to a release. */
+export interface IndexBuild {
+  /** As in `users.byEmail` or `rooms.messages.index('author')`. */
+  readonly name: string;
+  /** About how many entities the build has not reached. For a single machine, 1 until its last row. */
+  readonly pending: number;
+  /** Names the first 20 duplicates, and entities or rows for which the new code throws. Each prevents the switch. */
+  readonly problems: readonly string[];
+}
+
 /** The release that a group runs of one project or package. */
 export interface ApplicationRelease {
   readonly application: string;
@@ -474,6 +482,16 @@ export interface ApplicationRelease {
   readonly rolledBackFrom?: number | undefined;
   /** The machines that only a rolled-back release has. They refuse new commands. */
   readonly leftOver: readonly string[];
+  /** Set while the switch to another release waits for its indexes. `decoraft rollback` cancels it. */
+  readonly staged?:
+    | {
+        readonly release: number;
+        /** Empty for callers that are not trusted. */
+        readonly indexes: readonly IndexBuild[];
+        /** In a split group: the children that are not ready yet, or the parent, which switches first. */
+        readonly waitsFor: readonly string[];
+      }
+    | undefined;
   /** Set if the switch to the server's build has failed. Only trusted callers receive it. */
   readonly failure?:
     | { readonly release: number; readonly machine: string; readonly reason: string }

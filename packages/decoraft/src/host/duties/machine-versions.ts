@@ -209,20 +209,22 @@ export class MachineUpgradeCoordinator implements Duty {
    * Lets a leader try to switch before it answers queries, so that a new query works directly after a deployment.
    * Returns `undefined` if they need not wait. Never rejects.
    *
-   * @throws DecoraftError `NoLeader` for a new query during an election.
+   * @throws DecoraftError `NoLeader` for a new query during an election; `Unavailable` while its release is staged.
    */
   switchForQueries(node: RaftNode, queries: readonly Call[]): Promise<void> | undefined {
     const maySwitch = node.isLeader
       ? this.whenSwitched !== undefined || this.#waiting.length > 0
       : !node.state.leader;
-    if (!maySwitch) return undefined;
     const { machines } = node.replica;
+    if (!maySwitch && machines.staged.all.length === 0) return undefined;
     for (const { machine, operation } of queries) {
       const found = machines.find(machines.translateId(machine));
       if (!found || found.active === found.newest) continue;
       if (this.whenSwitched) return this.whenSwitched;
       const isAdded = found.newest.operations.has(operation) && !found.active.operations.has(operation);
       if (!isAdded || machines.activations.isHeld) continue;
+      assertNotStaged(node, found.id, `a query of ${found.name}`);
+      if (!maySwitch) continue;
       if (node.isLeader) return this.trySwitch(node);
       throw createRefusal(
         'NoLeader',
@@ -285,6 +287,7 @@ export class MachineUpgradeCoordinator implements Duty {
     this.#used.add(machine);
     while (this.#used.has(machine)) await this.#startRound(node);
     if (!node.isLeader) return;
+    assertNotStaged(node, machine, call);
     const { members = [] } = this.#waiting.find((wait) => wait.machine === machines.findName(machine)) ?? {};
     if (members.length > 0) {
       throw refuse(`${members.join(', ')} cannot run it, or did not respond; retry when all members run it`);
@@ -333,7 +336,7 @@ export class MachineUpgradeCoordinator implements Duty {
       const culprit = this.#failed.get(application);
       // After the removal of that machine, the others can switch.
       if (culprit !== undefined && replica.machines.isRemoved(culprit)) this.#failed.delete(application);
-      return this.#failed.has(application) || replica.upgrades.hasHadFault(application);
+      return this.#failed.has(application) || replica.upgrades.hasFailedForGood(application);
     };
   }
 
@@ -399,6 +402,14 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 }
 
+/** @throws DecoraftError `Unavailable`, so that a client of the new release retries until its deadline. */
+function assertNotStaged({ replica }: RaftNode, machine: MachineId, call: string): void {
+  const table = replica.machines.staged.of(machine)?.table;
+  if (!table) return;
+  const problem = `${call} needs release ${table.release}, which waits for its indexes`;
+  throw createRefusal('Unavailable', `${problem}; retry, or see \`decoraft status\``);
+}
+
 function describePending(
   { application, machine, release, version }: PendingUpgrade,
   { replica }: RaftNode,
@@ -421,6 +432,9 @@ function isNewGroup({ replica }: RaftNode): boolean {
 function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => ActivatedVersion | undefined {
   return (machine) => {
     const activated = replica.machines.activations.of(machine)?.activated;
-    return activated && { version: activated.version, table: hashOperationTable(activated.table) };
+    if (!activated) return undefined;
+    // The active code is new as well, if it replaces a staged release. That happens when a developer undoes an edit.
+    const target = replica.machines.findTarget(machine)!.activated;
+    return { version: activated.version, table: hashOperationTable(target.table) };
   };
 }

@@ -157,7 +157,7 @@ export class Rollbacks implements Duty {
       const problem = `${failed.application} keeps its release, because the other one refuses the state of ${failed.machine}`;
       throw new DecoraftError('SchemaMismatch', `${problem}: ${failed.message}; deploy a corrected release`);
     }
-    if (!effects.some(({ kind }) => kind === 'machine-agreed'))
+    if (!effects.some(({ kind }) => kind === 'machine-agreed' || kind === 'release-staged'))
       throw createRefusal(
         'SchemaMismatch',
         'the group has just switched to another release; check it, and retry',

@@ -76,11 +76,12 @@ export function getDueVersions(
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
     if (!ignoresRoot && !replica.features.ownership.mayActivate(own)) return false;
+    if (replica.upgrades.isRollingBack(getApplication(own), own.table)) return false;
     const activated = machines.activations.of(own.id)?.activated;
-    if (!activated) return !replica.upgrades.isBarred(own.id);
-    if (isWithdrawn(activated, own.table)) return false;
-    if (activated.version !== own.version) return own.version > activated.version;
-    return activated.table !== getTableText(own.table).text;
+    const target = machines.findTarget(own.id)?.activated;
+    if (!target) return !replica.upgrades.isBarred(own.id);
+    if (isWithdrawn(activated, own.table) || own.version < (activated?.version ?? 0)) return false;
+    return target.version !== own.version || target.table !== getTableText(own.table).text;
   });
   const switching = others.map(({ id }) => id);
   const whole = others.filter(({ table }) => !replica.upgrades.isPartial(table.code, switching));

@@ -67,6 +67,7 @@ export class EffectHandler {
         const { action, index, key, operator: principal } = effect;
         this.#options.ports.logger.log('warn', `an operator has ${action}`, { principal, key, index });
       }
+      if (effect.kind === 'release-staged' || effect.kind === 'release-dropped') this.#reportStaging(effect);
       if (effect.kind === 'run-paused') this.#logPause(effect);
       if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
@@ -90,6 +91,20 @@ export class EffectHandler {
     // A user chooses the ID of a run, so the ID must not be in a command that an operator pastes into a shell.
     const message = `a run of ${machine} has paused: ${reason}; run \`npx decoraft runs list ${machine} --state paused\``;
     this.#pauseLogger.logOnce(`${machine}/${key}: ${reason}`, 'warn', message, { machine, key });
+  }
+
+  #reportStaging({
+    application,
+    index,
+    kind,
+    release,
+  }: Extract<Effect, { kind: `release-${string}` }>): void {
+    const message =
+      kind === 'release-staged'
+        ? `${application} switches to release ${release} when its indexes are built; \`decoraft status\` shows the progress`
+        : `the switch of ${application} to release ${release} was cancelled or replaced`;
+    this.#options.ports.logger.log('info', message, { application, index });
+    if (kind === 'release-dropped') this.#parts.snapshots.requireCoverage(index);
   }
 
   /** Writes one line for each application. */

@@ -249,7 +249,11 @@ export class GroupService implements Service {
       })),
       applications: node.replica.upgrades
         .listReleases()
-        .map((each) => (showsFailures ? each : { ...each, failure: undefined })),
+        .map((each) =>
+          showsFailures
+            ? each
+            : { ...each, failure: undefined, staged: each.staged && { ...each.staged, indexes: [] } },
+        ),
       removedMachines: node.replica.removals.all
         .filter(({ isReusable }) => !isReusable)
         .map(({ machine, name }) => ({ name, hasRows: node.replica.rows.hidden.has(machine) })),
@@ -258,11 +262,10 @@ export class GroupService implements Service {
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
-      indexesWithDuplicates: node.replica.indexes.listWithDuplicates(),
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
       hasPendingUpgrades: this.#upgrades.isWaiting(node),
-      splitObstacle: node.replica.upgrades.findSplitObstacle() ?? node.replica.indexes.findSplitObstacle(),
+      splitObstacle: node.replica.upgrades.findSplitObstacle(),
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),
     };

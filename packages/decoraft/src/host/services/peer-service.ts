@@ -80,7 +80,8 @@ export class PeerService {
   }
 
   #listMachines(): Uint8Array {
-    const machines = getLeaderNode(this.#host).replica.machines.activations.all;
+    const { activations, staged } = getLeaderNode(this.#host).replica.machines;
+    const machines = [...activations.all, ...staged.definitions];
     return encodeProposal({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 

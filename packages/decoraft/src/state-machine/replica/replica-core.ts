@@ -77,6 +77,7 @@ import type { Semantics } from '../semantics/versions.js';
 import { bindEvents } from './events/bind-events.js';
 import type { EntityStoresOptions } from '../store/entities/entity-store.js';
 import { EntityStores } from '../store/entities/entity-stores.js';
+import { IndexBuilds } from '../store/sweep/builds.js';
 
 /** An entry that is being applied. */
 interface StartedEntry {
@@ -135,8 +136,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly messages: Messages = new Messages(this);
   readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
-  readonly indexes: EntityIndexes = new EntityIndexes(this);
+  readonly indexes: EntityIndexes = new EntityIndexes();
   readonly entities: EntityStores = new EntityStores(this);
+  readonly builds: IndexBuilds = new IndexBuilds(this);
   readonly sweeps: Sweeps = new Sweeps(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
@@ -146,6 +148,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
   readonly sections: Section[] = [
     this.tables.section,
+    this.builds.section,
     this.sweeps.section,
     this.messages.section,
     this.quotas.section,
@@ -211,8 +214,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       rows: this.rows,
       nesting: this,
     });
-    this.upgrades = new Upgrades({ ...common, rows: this.rows, sweeps: this.sweeps });
-    this.sections.push(this.upgrades.history.section);
+    this.upgrades = new Upgrades({ ...common, builds: this.builds, rows: this.rows, sweeps: this.sweeps });
+    this.sections.push(this.upgrades.history.section, machines.staged.section);
     machines.register(SEMANTICS_NAME, createSemanticsMachine());
   }
 
@@ -272,8 +275,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Like {@link nextDueMs}, without messages. */
   get #nextWorkMs(): number {
     if (this.sessions.firstEnded) return 0;
-    const { entities, sweeps, tables, timers } = this;
-    let dueMs = Math.min(timers.nextDueMs, entities.nextDueMs, tables.nextDueMs, sweeps.nextDueMs);
+    const { entities, sweeps, tables, timers, upgrades } = this;
+    let dueMs = Math.min(
+      timers.nextDueMs,
+      entities.nextDueMs,
+      tables.nextDueMs,
+      sweeps.nextDueMs,
+      upgrades.nextDueMs,
+    );
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -608,6 +617,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     // In an entry with commands, a round of background work would delay those.
     if (isIdle && this.tables.nextDueMs <= this.#time) this.tables.collectGarbage();
     if (isIdle) yield* this.sweeps.runDue();
+    if (isIdle && this.upgrades.nextDueMs <= this.#time) {
+      const mayHaveSwitched = yield* this.upgrades.runDue(this.visibleIndex, this.#time);
+      if (mayHaveSwitched) this.messages.wakeAll();
+    }
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }
@@ -727,6 +740,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         return reply(EMPTY_OUTCOME);
       case 'hold-upgrades':
         this.machines.activations.isHeld = proposal.isHeld;
+        this.machines.staged.requestReview();
         this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':

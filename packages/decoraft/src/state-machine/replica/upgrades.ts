@@ -2,10 +2,13 @@
  * # Switches
  *
  * The classes of an application call each other and share their modules, so a group switches all of them at one entry,
- * or none. A migration may suspend that entry, and queries run meanwhile. So a switch has two phases:
+ * or none. The old release serves until then.
  *
- * 1. Each machine *prepares* an instance of its new class, in a step of its own. That may fail, and no call can see it.
- * 2. All machines *commit* without a pause. That cannot fail.
+ * 1. The entry that agrees on a release *stages* it. If it has new indexes, later entries build them: see
+ *    `store/sweep/builds.ts`. A newer release or a rollback replaces a staged one. Most releases need no further entry.
+ * 2. Each machine *prepares* an instance of its new class, in a step of its own. That may fail. A migration may also
+ *    suspend the entry, and the queries that run meanwhile cannot see that instance.
+ * 3. All machines *commit* without a pause. That cannot fail.
  */
 import { compareText, DecoraftError } from '../../base/index.js';
 import {
@@ -38,9 +41,13 @@ import {
   toDefinition,
 } from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
-import { ReleaseHistory, toDeployedRelease } from './machines/release-history.js';
+import { type DeployedRelease, ReleaseHistory, toDeployedRelease } from './machines/release-history.js';
 import { describeUpgrade } from './machines/table-changes.js';
 import { decodeMachineState } from '../fields/machine-state.js';
+import type { IndexBuilds } from '../store/sweep/builds.js';
+import { getMainTable, type StagedMachine, type StagedRelease } from './machines/staged-releases.js';
+
+const MAX_LISTED_PROBLEMS = 20;
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;
@@ -49,6 +56,7 @@ export interface UpgradesOptions {
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
   readonly features: Features;
+  readonly builds: IndexBuilds;
   readonly sweeps: Sweeps;
   readonly tables: TableStores;
   readonly rows: GroupRows;
@@ -61,10 +69,17 @@ interface Prepared {
   readonly after: ActivatedOperations;
 }
 
+interface Failed {
+  readonly kind: 'failed';
+  readonly table: ActivatedOperations;
+  readonly thrown: unknown;
+}
+
 interface Failure {
   readonly effect: MigrationFailed;
   readonly definition: MachineDefinition;
-  readonly hadFault: boolean;
+  /** See {@link Upgrades.hasFailedForGood}. */
+  readonly isFinal: boolean;
 }
 
 /** Switches machines to the versions that entries activate, with the same result on every replica. */
@@ -106,6 +121,8 @@ export class Upgrades {
   /** Describes the classes that keep the group from being split. They may still wait for their first calls. */
   findSplitObstacle(): string | undefined {
     const obstacles = new Set<string>();
+    for (const { application } of this.#machines.staged.all)
+      obstacles.add(`a release of ${application} waits for its indexes; retry after its switch`);
     for (const { id, name, table } of [...this.#machines.active(), ...this.#machines.registered()]) {
       const obstacle = findSplitObstacle(table);
       if (obstacle) obstacles.add(`${name} ${obstacle}`);
@@ -118,9 +135,9 @@ export class Upgrades {
     return [...obstacles].join('. Also, ') || undefined;
   }
 
-  /** Whether the switch of an application to this build has run out of time, memory or stack. Each try pauses the group. */
-  hasHadFault(application: string): boolean {
-    return this.#findFailure(application)?.hadFault === true;
+  /** Whether another try to switch an application to this build would pause the group, or build its indexes again. */
+  hasFailedForGood(application: string): boolean {
+    return this.#findFailure(application)?.isFinal === true;
   }
 
   #findFailure(application: string): Failure | undefined {
@@ -143,6 +160,7 @@ export class Upgrades {
         release,
         machines: listed.map(({ name }) => name).toSorted(),
         rolledBackFrom,
+        staged: this.#describeStaged(application),
         leftOver: listed.filter(({ isLeftOver }) => isLeftOver).map(({ name }) => name),
         failure: failed && { release: failed.release, machine: failed.machine, reason: failed.message },
       };
@@ -152,8 +170,36 @@ export class Upgrades {
       .toSorted((one, other) => compareText(one.application, other.application));
   }
 
+  #describeStaged(application: string): ApplicationRelease['staged'] {
+    const { builds, features } = this.#options;
+    const staged = this.#machines.staged.find(application);
+    if (!staged) return undefined;
+    const status = {
+      release: getMainTable(staged).release,
+      waitsFor: features.ownership.listAwaited(staged),
+    };
+    try {
+      const indexes = staged.machines.flatMap(({ runnable }) =>
+        builds.describe(runnable.id, MAX_LISTED_PROBLEMS),
+      );
+      return { ...status, indexes };
+    } catch {
+      // Monitoring must continue after the disk has failed.
+      return { ...status, indexes: [] };
+    }
+  }
+
   /** Must be called when the entry at `index` has removed a machine. */
-  machineRemoved({ application }: ActivatedOperations, index: number): void {
+  machineRemoved({ activated, application }: ActivatedOperations, index: number): void {
+    const { staged } = this.#machines;
+    const release = staged.find(application);
+    this.#options.builds.end(activated.machine);
+    if (release) {
+      const machines = release.machines.filter(({ runnable }) => runnable.id !== activated.machine);
+      staged.delete(release);
+      if (machines.length > 0) staged.set({ ...release, machines });
+      staged.requestReview();
+    }
     this.history.retiredIndex = index;
     this.#failures.delete(application);
     if (!this.#machines.activations.byApplication.has(application)) this.history.forget(application);
@@ -180,21 +226,115 @@ export class Upgrades {
     for (const table of this.#getApplicable(proposal)) this.#machines.select(table);
   }
 
-  /** Switches one application after the other. If one fails, it keeps its release and the others continue. */
+  /** Stages the release of each application, and switches to it if possible. If one fails, the others continue. */
   *activate(proposal: UpgradeMachinesProposal, index: number, timeMs: number): PausableWork {
-    const { activations } = this.#machines;
+    const { effects, features } = this.#options;
+    const isRollback = proposal.replaces !== undefined;
     for (const [application, tables] of groupByApplication(this.#getApplicable(proposal))) {
-      const before = activations.byApplication.get(application);
-      const hasSwitched = yield* this.#switch(tables, index);
-      if (!hasSwitched) continue;
-      this.#failures.delete(application);
-      if (!before) continue;
-      const older = toDeployedRelease(before);
-      const newer = toDeployedRelease(activations.byApplication.get(application)!, timeMs);
-      if (!proposal.replaces) this.history.add(older, newer, activations.semantics.releases.maxKept);
-      else if (newer.release < older.release) this.history.retiredIndex = index;
+      const machines = tables.map((table) => ({ table, runnable: this.#machines.select(table) }));
+      const staged = { application, machines, isRollback, timeMs };
+      this.#stage(staged, index);
+      if (yield* this.#advance(staged, index, timeMs)) continue;
+      effects.addEffects([
+        { kind: 'release-staged', index, application, release: getMainTable(staged).release },
+      ]);
     }
-    this.#options.features.settingsChanged();
+    features.ownership.buildsUpdated();
+    features.settingsChanged();
+  }
+
+  /** The log time at which {@link runDue} has work. */
+  get nextDueMs(): number {
+    return this.#machines.staged.needsReview ? 0 : this.#options.builds.nextDueMs;
+  }
+
+  /** Continues with the staged releases. Returns whether one of them has left that state. */
+  *runDue(index: number, timeMs: number): PausableWork<boolean> {
+    const { features } = this.#options;
+    const { staged } = this.#machines;
+    let hasChanged = false;
+    for (const release of staged.all) if (yield* this.#advance(release, index, timeMs)) hasChanged = true;
+    staged.needsReview = false;
+    features.ownership.buildsUpdated();
+    if (hasChanged) features.settingsChanged();
+    return hasChanged;
+  }
+
+  #stage(release: StagedRelease, index: number): void {
+    const { builds, features } = this.#options;
+    const { activations, staged } = this.#machines;
+    const replaced = staged.find(release.application);
+    if (replaced) this.#drop(replaced, index);
+    staged.set(release);
+    // A new part of a split receives the entries from its parent. A class that does not fit fails without a build.
+    if (!features.ownership.isReady || release.machines.some(({ table }) => this.findMisfit(table))) return;
+    for (const { runnable } of release.machines)
+      if (activations.of(runnable.id)) builds.maybeBegin(runnable.id);
+  }
+
+  /** Continues the builds of a release, and switches if nothing else is missing. Returns false if it stays staged. */
+  *#advance(release: StagedRelease, index: number, timeMs: number): PausableWork<boolean> {
+    const { builds, features } = this.#options;
+    if (features.ownership.isAbandoned(release)) {
+      this.#drop(release, index);
+      return true;
+    }
+    for (const { runnable, table } of release.machines) {
+      try {
+        yield* builds.continue(runnable.id);
+      } catch (thrown) {
+        if (!(thrown instanceof CallFailed)) throw thrown;
+        this.#fail(release, { kind: 'failed', table, thrown }, index);
+        return true;
+      }
+    }
+    if (!this.#maySwitch(release)) return false;
+    yield* this.#switch(release, index, timeMs);
+    return true;
+  }
+
+  #maySwitch(release: StagedRelease): boolean {
+    const { builds, features } = this.#options;
+    const built = release.machines.map(({ runnable }) => runnable.id).filter((id) => builds.has(id));
+    // A hold that precedes the agreement has prevented it. This one has begun during the build.
+    if (built.length > 0 && this.#machines.activations.isHeld && !release.isRollback) return false;
+    return built.every((id) => builds.isReady(id)) && features.ownership.listAwaited(release).length === 0;
+  }
+
+  #drop(staged: StagedRelease, index: number): void {
+    const { application, release } = getMainTable(staged);
+    this.#unstage(staged);
+    this.history.retiredIndex = index;
+    this.#options.effects.addEffects([{ kind: 'release-dropped', index, application, release }]);
+  }
+
+  #fail(staged: StagedRelease, { table, thrown }: Failed, index: number): void {
+    const { builds, effects } = this.#options;
+    const { activated: definition, application, name, release } = table;
+    const { machine, version: to } = definition;
+    const from = this.#machines.activations.of(machine)?.activated.version ?? to;
+    const { code, message } = DecoraftError.from(thrown);
+    const change = { index, application, machine: name, from, to, release };
+    const effect = { kind: 'migration-failed', ...change, code, message } as const;
+    const hadBuild = staged.machines.some(({ runnable }) => builds.has(runnable.id));
+    this.#failures.set(application, {
+      effect,
+      definition,
+      isFinal: hadBuild || thrown instanceof CallFailed,
+    });
+    this.#unstage(staged);
+    this.history.retiredIndex = index;
+    effects.addEffects([effect]);
+  }
+
+  /** The sweep then removes the entries of all indexes that are not active. */
+  #unstage(release: StagedRelease): void {
+    const { builds, sweeps } = this.#options;
+    for (const { runnable } of release.machines) {
+      const ended = builds.end(runnable.id);
+      if (ended) sweeps.maybeBegin(runnable.id, { hasRows: ended.hasRows, followsBuild: true });
+    }
+    this.#machines.staged.delete(release);
   }
 
   /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
@@ -218,12 +358,19 @@ export class Upgrades {
 
   /** Adds the part of the active mark that outlasts a deployment. Returns `undefined` for a withdrawn release. */
   #carryRollback(definition: MachineDefinition): MachineDefinition | undefined {
+    const table = toActivatedOperations(definition);
+    if (this.isRollingBack(table.application, table)) return undefined;
     const active = this.#machines.activations.of(definition.machine);
     const mark = active?.activated.rollback;
     if (!mark) return definition;
-    const table = toActivatedOperations(definition);
     if (isWithdrawn(active.activated, table)) return undefined;
     return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
+  }
+
+  /** Whether a staged rollback withdraws this code. */
+  isRollingBack(application: string, table: Pick<ActivatedOperations, 'code'>): boolean {
+    const staged = this.#machines.staged.find(application);
+    return staged !== undefined && isWithdrawn(getMainTable(staged).activated, table);
   }
 
   /** Describes why this group cannot run a class, because it is split. */
@@ -239,27 +386,41 @@ export class Upgrades {
     return obstacle && `this group is split, but ${table.name} ${obstacle}`;
   }
 
-  /** Returns false if a machine has failed, so that all keep their classes. */
-  *#switch(tables: readonly ActivatedOperations[], index: number): PausableWork<boolean> {
-    const { calls, effects } = this.#options;
+  /** If a machine fails, all keep their classes. */
+  *#switch(release: StagedRelease, index: number, timeMs: number): PausableWork {
     const prepared: Prepared[] = [];
-    for (const table of tables) {
-      const result = yield* calls.step(() => this.#prepare(table, index));
-      if (result.kind === 'migration-failed') {
+    for (const machine of release.machines) {
+      const result = yield* this.#options.calls.step(() => this.#prepare(machine));
+      if (result.kind === 'failed') {
         for (const { runnable } of prepared) this.#machines.find(runnable.id)!.freeState(runnable);
-        effects.addEffects([result]);
-        this.history.retiredIndex = index;
-        return false;
+        return this.#fail(release, result, index);
       }
       prepared.push(result);
     }
-    this.#commit(prepared, index);
-    return true;
+    const before = this.#machines.activations.byApplication.get(release.application);
+    this.#commit(release, prepared, index);
+    this.#failures.delete(release.application);
+    if (before) this.#addToHistory(release, toDeployedRelease(before), index, timeMs);
   }
 
-  #prepare(after: ActivatedOperations, index: number): Prepared | MigrationFailed {
+  #addToHistory(
+    { application, isRollback }: StagedRelease,
+    older: DeployedRelease,
+    index: number,
+    timeMs: number,
+  ): void {
+    const { activations } = this.#machines;
+    const newer = toDeployedRelease(activations.byApplication.get(application)!, timeMs);
+    // `rollback --undo` may lead to a release that was cancelled before it had ever run.
+    const lastRun = this.history.list(application).at(-1) ?? older;
+    if (!isRollback || newer.release > lastRun.release)
+      this.history.add(older, newer, activations.semantics.releases.maxKept);
+    else if (newer.release < older.release) this.history.retiredIndex = index;
+  }
+
+  #prepare({ table: after }: StagedMachine): Prepared | Failed {
     const { calls } = this.#options;
-    const { activated: definition, application, name, release } = after;
+    const { activated: definition, name } = after;
     const { machine: id, version: to } = definition;
     const machine = this.#machines.find(id)!;
     // Instances with keys migrate one by one, later.
@@ -275,11 +436,7 @@ export class Upgrades {
       else if (isSingle) machine.initialize(runnable, after, { isReused: this.#machines.removals.has(id) });
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      const { code, message } = DecoraftError.from(thrown);
-      const change = { index, application, machine: name, from: from ?? to, to, release };
-      const effect = { kind: 'migration-failed', ...change, code, message } as const;
-      this.#failures.set(application, { effect, definition, hadFault: thrown instanceof CallFailed });
-      return effect;
+      return { kind: 'failed', table: after, thrown };
     }
     // The state comes from a constructor or a migration, which have no undo log.
     const digest = calls.digest.running;
@@ -289,7 +446,7 @@ export class Upgrades {
   }
 
   /** Also ends the subscriptions whose clients would not understand the new events. */
-  #commit(prepared: readonly Prepared[], index: number): void {
+  #commit(release: StagedRelease, prepared: readonly Prepared[], index: number): void {
     const { effects, live, subscriptions, sweeps, tables } = this.#options;
     for (const { after, runnable } of prepared) {
       const machine = this.#machines.find(runnable.id)!;
@@ -299,6 +456,7 @@ export class Upgrades {
       machine.freeState(replaced);
     }
     this.#machines.activations.activate(...prepared.map(({ after }) => after));
+    this.#unstage(release);
     for (const { after, before } of prepared) {
       effects.addEffects([describeUpgrade(before, after, index)]);
       if (!before) continue;

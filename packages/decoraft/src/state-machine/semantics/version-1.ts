@@ -181,7 +181,7 @@ export const VERSION_1 = {
   /** A command waits for at most one round. Its budget counts rows of tables, and a large row counts as several. */
   sweeps: {
     slow: { budget: 40, intervalMs: 100 },
-    /** The pace while an index, a table or a failed entity may wait for the sweep. */
+    /** The pace for the build of an index, for the rows of tables, and for failed entities. */
     fast: { budget: 200, intervalMs: 20 },
     /** Visiting an entity counts as this many rows. */
     instanceCost: 2,

@@ -13,7 +13,7 @@ import {
 } from '../../rows/index.js';
 import { toOwner, toTablePrefix } from './keys.js';
 
-const DIRECTORY_FORMAT = 2;
+const DIRECTORY_FORMAT = 3;
 /** The memory of a cached directory without heads, and of each head. */
 const DIRECTORY_BYTES = 640;
 const HEAD_BYTES = 320;
@@ -50,10 +50,10 @@ export interface TableHead {
   readonly lastKey: RowKey;
   /** All rows fit at least this version of the machine, even those whose own `version` is lower. */
   readonly version: number;
-  /** The `IndexSet.id` of the indexes that the class declares. Each written row is added to these. */
+  /** Identifies the active and staged indexes to which each written row is added. A change starts a rewrite. */
   readonly declaredIndexes: string;
-  /** The IDs of the declared indexes that also contain all older rows. Only these may be read. */
-  readonly builtIndexes: readonly string[];
+  /** Whether a staged index has thrown for a row, or has duplicates. The owner has a mark then. */
+  readonly isBlocked: boolean;
   /**
    * The progress of a rewrite (see `tables/rewrite.ts`): it continues after this key. Empty before the first row, and
    * `undefined` if no rewrite is pending.
@@ -181,8 +181,9 @@ function encodeDirectory({ hasGarbage, heads, nextGeneration, version }: Directo
   for (const head of heads) {
     writer.u53(head.generation).text(head.name).u53(head.size).u53(head.bytes);
     writer.u32(head.lastKey.length).latin1(head.lastKey).u32(head.version);
-    writeTexts(writer.text(head.declaredIndexes), head.builtIndexes);
-    writeTexts(writer, head.rewriteAfter === undefined ? [] : [head.rewriteAfter]);
+    writer.text(head.declaredIndexes).u8(Number(head.isBlocked));
+    writer.u8(Number(head.rewriteAfter !== undefined));
+    if (head.rewriteAfter !== undefined) writer.text(head.rewriteAfter);
     writer.u32(head.failedBehaviour);
   }
   return writer.finish();
@@ -215,15 +216,8 @@ function readHead(reader: ByteReader, owner: RowKey): TableHead {
     lastKey: bytesToKey(reader.bytes()),
     version: reader.u32(),
     declaredIndexes: reader.text(),
-    builtIndexes: readTexts(reader),
-    rewriteAfter: readTexts(reader)[0],
+    isBlocked: reader.u8() === 1,
+    rewriteAfter: reader.u8() === 1 ? reader.text() : undefined,
     failedBehaviour: reader.u32(),
   };
 }
-
-function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
-  writer.u32(texts.length);
-  for (const text of texts) writer.text(text);
-}
-
-const readTexts = (reader: ByteReader): readonly string[] => readMany(reader, () => reader.text());

@@ -14,8 +14,9 @@
  * | table = owner, generation              | no row; live queries read this key to notice a `clear()` |
  * | table, `VALUES`, key                   | one row of the table: see `tables/row-content.ts`        |
  * | `GARBAGE`, owner                       | empty; the owner has rows of cleared tables to delete    |
+ * | `BLOCKED`, owner                       | empty; a table of the owner blocks the build of an index |
  * | scope, `ENTRY`, index, key, holder     | the value of the entry                                   |
- * | scope, `ENTRY_FAILURE`, index, holder  | empty; the code of the index has thrown for the holder   |
+ * | scope, `ENTRY_FAILURE`, index, holder  | empty; a staged index has thrown for the holder          |
  * | scope, `PREFIX_COUNT`, index, prefix   | the number of entries with the prefix                    |
  * | scope, `DUPLICATE`, index, key         | empty; this key of a unique index has several holders    |
  * | `COVERAGE`, index                      | the number of entities that the index has reached        |
@@ -40,6 +41,7 @@ export const USAGE = '\x05';
 const OWNERS = '\x10';
 export const GARBAGE = '\x11';
 export const VALUES = '\x12';
+export const BLOCKED = '\x13';
 export const ENTRY = '\x20';
 export const ENTRY_FAILURE = '\x21';
 export const COVERAGE = '\x22';

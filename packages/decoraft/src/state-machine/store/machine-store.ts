@@ -23,7 +23,7 @@ import type { VersionedMachine } from '../replica/machines/versioned-machine.js'
 import type { ReplicaContext } from '../replica/registry/replica-context.js';
 import type { Semantics } from '../semantics/versions.js';
 import { decodeDirectory, Directories, type Directory, needsRow } from './directory.js';
-import { GARBAGE, isOwner, readEntityKey } from './keys.js';
+import { BLOCKED, GARBAGE, isOwner, readEntityKey } from './keys.js';
 import { createSummary, getConstruction } from './summary.js';
 
 export interface RowListeners {
@@ -67,10 +67,12 @@ export class MachineStore {
     return this.core.machines.activations.of(this.id)?.behaviour ?? 0;
   }
 
-  /** Returns the migrations from a version of the machine to the active one, in order. */
-  getMigrationsSince(version: number): readonly MigrationStep[] {
+  /** Returns the migrations from a version of the machine to a class, in order. */
+  getMigrationsSince(version: number, target = this.machine.active): readonly MigrationStep[] {
     const { machine, summary } = this;
-    return machine.getMigrations(getConstruction(summary, version), machine.active);
+    const start =
+      version === machine.active.version ? machine.active.table : getConstruction(summary, version);
+    return machine.getMigrations(start, target);
   }
 
   /** If a live query is running, makes it run again when the row with this key is written. */
@@ -140,13 +142,16 @@ export class MachineStore {
     this.core.features.ownership.noteRowChange(this.id, key);
   }
 
-  /** Updates the summary and the garbage mark. Returns a hash of the emptied tables: changed rows imply the rest. */
+  /** Updates the summary and the marks. Returns a hash of the emptied tables: changed rows imply the rest. */
   #noteDirectory(before: Directory, after: Directory): number {
     const { hasGarbage, heads, owner } = after;
     this.#addToSummary(after, 1);
     this.#addToSummary(before, -1);
-    if (hasGarbage && !before.hasGarbage) this.#rows.replace(GARBAGE + owner, undefined, NO_BYTES);
-    if (before.hasGarbage && !hasGarbage) this.#rows.replace(GARBAGE + owner, NO_BYTES, undefined);
+    if (hasGarbage !== before.hasGarbage) this.#toggleMark(GARBAGE + owner, hasGarbage);
+    if (isBlocked(after) !== isBlocked(before)) {
+      this.#toggleMark(BLOCKED + owner, isBlocked(after));
+      this.core.machines.staged.requestReview();
+    }
     const digest = new Digest();
     for (const { generation, prefix } of before.heads) {
       if (heads.some((head) => head.generation === generation)) continue;
@@ -155,6 +160,11 @@ export class MachineStore {
       digest.addText(prefix);
     }
     return digest.value;
+  }
+
+  #toggleMark(key: RowKey, isSet: boolean): void {
+    if (isSet) this.#rows.replace(key, undefined, NO_BYTES);
+    else this.#rows.replace(key, NO_BYTES, undefined);
   }
 
   /** Makes the leader log the problem of a stored row. */
@@ -236,3 +246,5 @@ export class MachineStore {
     }
   }
 }
+
+const isBlocked = ({ heads }: Directory): boolean => heads.some((head) => head.isBlocked);

@@ -81,8 +81,8 @@ export class Draft {
   readonly claims: Claim[] = [];
   /** The prefixes of the tables that were emptied. Their claims no longer count. */
   emptiedTables: Set<RowKey> | undefined;
-  /** Describes the older rows with equal unique keys that a rewrite has found. The commit reports them. */
-  readonly duplicates: { readonly machine: RegisteredMachine; readonly message: string }[] = [];
+  /** The first error of a staged index for a row. The commit reports it. */
+  stagedFailure: { readonly machine: RegisteredMachine; readonly message: string } | undefined;
   /** `undefined` stands for no row. */
   readonly #rows = new Map<RowKey, Change<Uint8Array | undefined>>();
   /** The changes that are not deletions, sorted. Created by the first scan after a change. */
@@ -126,7 +126,7 @@ export class Draft {
     }
   }
 
-  /** Only new entries count: a holder may keep a duplicate from before its index was unique. */
+  /** Only new entries count: a holder may keep a duplicate that a migration has caused. */
   assertUnique(): void {
     for (const { duplicateMark, entry, index, scope } of this.claims) {
       if (this.emptiedTables?.has(scope)) continue;
@@ -156,7 +156,8 @@ export class Draft {
       hash = (hash + store.replaceDirectory(machine.key, before, { ...after, heads })) | 0;
     }
     if (hash !== 0) store.core.calls.digest.running.addWord(hash);
-    for (const { machine, message } of this.duplicates) store.reportRow(machine, 'AlreadyExists', message);
+    if (this.stagedFailure)
+      store.reportRow(this.stagedFailure.machine, 'Internal', this.stagedFailure.message);
   }
 
   /**

@@ -118,7 +118,7 @@ export class InstanceChange implements Running, NotifyingCommand {
     this.position = instances.length === 0 ? obstacles.position : { ...obstacles.position, isNested: true };
     this.invocation = invocation;
     this.machine = machine;
-    this.tables = group.tables.open(original, obstacles, rows);
+    this.tables = group.tables.open(original, rows);
   }
 
   get context(): CommandContext {

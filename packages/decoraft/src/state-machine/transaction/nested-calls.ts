@@ -119,7 +119,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
   /**
    * Whether the outermost call fails, even if it has caught an error. A query may catch all but `Unavailable`: a live
-   * query would keep its fallback, because no read shows when an index is ready. A rule counts as a query, also within
+   * query would keep its fallback, because no read shows when a release arrives. A rule counts as a query, also within
    * a command.
    */
   get #isDoomed(): boolean {
@@ -280,7 +280,6 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   #guard<Result>(work: () => Result): Result {
     if (this.#isDoomed) throw this.#failure;
     const { obstacles } = this.#root;
-    if (obstacles) obstacles.dependsOnOthers = true;
     try {
       const { maxDepth } = this.#group.semantics.nestedCalls;
       if (this.#frame.depth >= maxDepth)
@@ -293,7 +292,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     } catch (thrown) {
       rethrowFault(thrown);
       if (thrown === ABORTED) throw thrown;
-      // The error of a table whose index is being built arrives as the cause of a rejection.
+      // The error of a deeper call arrives as the cause of a rejection.
       const reason = hasCode(thrown, 'CommandRejected') ? (thrown as Error).cause : thrown;
       // A timer or message then waits instead of failing.
       if (obstacles && hasCode(reason, 'Unavailable'))

@@ -28,7 +28,7 @@ export interface RecordChange {
 
 /** Must precede the first command. The entity must be awake. */
 export function openRecord(change: InstanceChange, stored: StoredEntity): RecordChange {
-  const { changes, group, invocation, machine, obstacles, position, tables } = change;
+  const { group, invocation, machine, obstacles, position, tables } = change;
   const { entity, store } = stored;
   const { exists, header } = entity;
   const { version } = store;
@@ -37,8 +37,7 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
   const addsSession = session !== undefined && !header.sessions.includes(session);
   const argumentBytes = invocation.args.length;
   const { quotas } = group;
-  const entries = exists ? store.indexer.complete(header.entries, machine) : header.entries;
-  store.indexer.update(changes.rows, entity.key, header.entries, entries);
+  const entries = exists ? store.indexer.selectActive(header.entries) : header.entries;
   return {
     stored,
     hasNewFields: !exists || header.version !== version,
@@ -49,23 +48,23 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
         quotas,
         entity,
         tables,
-        version,
+        version: store.behaviour,
         position,
         obstacles,
         argumentBytes,
         addsSession,
       }),
     entriesBefore: exists ? entries : undefined,
-    entries,
+    entries: header.entries,
   };
 }
 
 /** Runs the index methods. Follows each command, while its fields can still be undone. */
-export function updateEntries({ changes, isDestroyed, machine, obstacles, record }: InstanceChange): void {
+export function updateEntries({ changes, isDestroyed, machine, record }: InstanceChange): void {
   if (!record) return;
   const { entity, store } = record.stored;
-  const entries = isDestroyed ? NO_ENTRIES : store.indexer.read(machine, record.entriesBefore);
-  store.indexer.update(changes.rows, entity.key, record.entries, entries, obstacles);
+  const entries = isDestroyed ? NO_ENTRIES : store.indexer.read(machine);
+  store.indexer.update(changes.rows, entity.key, record.entries, entries);
   record.entries = entries;
 }
 

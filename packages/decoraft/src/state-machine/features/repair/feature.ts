@@ -58,8 +58,6 @@ interface PreparedRepair {
   };
 }
 
-const NEVER_WAITS = { dependsOnOthers: true, demand: <Result>(check: () => Result): Result => check() };
-
 export class Repairs implements Feature {
   readonly entries: EntryHandlers = {
     repair: (repair) => this.#toResult(this.#isCurrent(repair) && this.#storeAll([this.#prepare(repair)])),
@@ -137,7 +135,7 @@ export class Repairs implements Feature {
     // trace.
     return calls.runLogged(call, () => {
       const copy = store.copy(key, encodeRecord({ header, state }));
-      const after = store.indexer.read(copy, stored);
+      const after = store.indexer.read(copy);
       const record = encodeRecord({ header: { ...header, entries: after }, state });
       const rows = this.#writeRows(copy, repair);
       return { repair, store, entries: { stored, after }, target: { record, copy, rows } };
@@ -150,7 +148,7 @@ export class Repairs implements Feature {
     // These changes only serve the check: replacing a record also stores its entries.
     const trial = new RowChanges();
     for (const { entries, repair, store } of prepared)
-      store.indexer.update(trial, repair.key, entries.stored, entries.after, NEVER_WAITS);
+      store.indexer.update(trial, repair.key, entries.stored, entries.after);
     trial.assertUnique();
     for (const { repair, store, target } of prepared) {
       const { key, machine } = repair;
@@ -212,7 +210,7 @@ export class Repairs implements Feature {
   /** Returns the changed rows, which are not committed yet. */
   #writeRows(entity: RegisteredMachine, { clearsTables, rows }: RepairProposal): RowChanges {
     const changes = new RowChanges();
-    const tables = this.#replica.tables.open(entity, NEVER_WAITS, changes);
+    const tables = this.#replica.tables.open(entity, changes);
     if (!tables) return changes;
     if (clearsTables) for (const name of entity.tables) tables.get(name).clear();
     for (const { key, table, value } of rows) {

@@ -37,6 +37,7 @@ import {
   scanOwner,
 } from './image.js';
 import type { Changes } from '../../transaction/changes.js';
+import { type Entries, NO_ENTRIES } from '../../replica/common/stored-entries.js';
 
 /** The effects of a command outside of its key, apart from events. */
 export interface Output {
@@ -123,9 +124,7 @@ export class Shadow {
     const stored = record && decodeRecord(record);
     if (!stored || store.indexer.isCurrent(stored.header.entries)) return;
     const call = { machine: store.machine, method: `an index of ${store.machine.name}`, key };
-    const entries = this.replica.calls.runLocal(call, () =>
-      store.indexer.rebuild(stored.header.entries, tryCopy(store, key)),
-    );
+    const entries = this.replica.calls.runLocal(call, () => tryReadEntries(store, key));
     store.replace(key, encodeRecord({ ...stored, header: { ...stored.header, entries } }));
     this.replica.effects.reset();
   }
@@ -285,12 +284,12 @@ export class Shadow {
   }
 }
 
-/** Returns `undefined` if the entity cannot wake. That fails again when it is read, which reports it. */
-function tryCopy(store: EntityStore, key: string): RegisteredMachine | undefined {
+/** Returns no entries if the entity cannot wake, or an index throws. That fails again when it is read, which reports it. */
+function tryReadEntries(store: EntityStore, key: string): Entries {
   try {
-    return store.copy(key);
+    return store.indexer.read(store.copy(key));
   } catch {
     rethrowFault();
-    return undefined;
+    return NO_ENTRIES;
   }
 }

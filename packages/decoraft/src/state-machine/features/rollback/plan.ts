@@ -10,6 +10,8 @@
  *    A class that the chosen release lacks is *left over*: only its own code can hold its data, but it takes no new work.
  * 3. The leader logs the switch, and the parts of a split group copy it: see `host/duties/rollbacks.ts`.
  * 4. Each member takes a snapshot. The previous build can then start, because it has no bad entries to replay.
+ *
+ * Here, a staged release counts as the active one. Rolling it back thus cancels it.
  */
 import { DecoraftError } from '../../../base/index.js';
 import {
@@ -34,6 +36,7 @@ import {
 } from '../../replica/machines/machine-versions.js';
 import { type DeployedRelease, toDeployedRelease } from '../../replica/machines/release-history.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
+import { getMainTable } from '../../replica/machines/staged-releases.js';
 
 export interface PlannedSwitch {
   readonly step: RollbackStep;
@@ -49,6 +52,8 @@ interface RunningApplication {
   readonly releases: readonly DeployedRelease[];
   /** 0 if the group has had no deployment of it. */
   readonly deployedAtMs: number;
+  /** Whether its newest release was rolled back while it was staged. */
+  readonly isCancelled: boolean;
   readonly isBuiltIn: boolean;
 }
 
@@ -71,16 +76,34 @@ function describeApplication(
   { machines, upgrades }: ReplicaCore,
   tables: readonly ActivatedOperations[],
 ): RunningApplication {
-  const { activated, application: name } = tables[0]!;
-  const active = toDeployedRelease(tables);
-  const history = upgrades.history.list(name);
+  const { application: name } = tables[0]!;
+  const staged = machines.staged.find(name);
+  const { activated } = staged ? getMainTable(staged) : tables[0]!;
+  const running = toDeployedRelease(tables);
+  const active = staged
+    ? toDeployedRelease([getMainTable(staged), ...staged.machines.map(({ table }) => table)], staged.timeMs)
+    : running;
+  const deployed = upgrades.history.list(name);
+  const history =
+    active.release > (deployed.at(-1) ?? running).release
+      ? [...deployed.filter(({ release }) => release < running.release), running, active]
+      : deployed;
   const withdrawn = (activated.rollback?.withdrawn ?? []).map(
     (code) => history.find(({ release }) => release === code.release) ?? { ...active, ...code },
   );
   const earlier = history.filter((each) => each.release !== active.release && !withdrawn.includes(each));
   const { isBuiltIn = false } = getDefinition(machines.find(activated.machine)!.newest.instance.constructor);
   const deployedAtMs = history.at(-1)?.timeMs ?? 0;
-  return { name, tables, active, releases: [...earlier, active, ...withdrawn], deployedAtMs, isBuiltIn };
+  const isCancelled = withdrawn.some(({ release }) => release > (history.at(-1) ?? running).release);
+  return {
+    name,
+    tables,
+    active,
+    releases: [...earlier, active, ...withdrawn],
+    deployedAtMs,
+    isCancelled,
+    isBuiltIn,
+  };
 }
 
 function selectApplications(
@@ -90,6 +113,9 @@ function selectApplications(
   if (application !== undefined) return all.filter(({ name }) => name === application);
   if (to === 'newest') return all.filter(({ active, releases }) => active !== releases.at(-1));
   if (to === undefined) {
+    // The history has no time for a release that was cancelled before its switch.
+    const cancelled = all.filter(({ isCancelled }) => isCancelled);
+    if (cancelled.length > 0) return cancelled;
     const lastMs = Math.max(...all.map(({ deployedAtMs }) => deployedAtMs));
     return all.filter(({ deployedAtMs, releases }) => releases.length > 1 && deployedAtMs === lastMs);
   }
@@ -177,7 +203,7 @@ function findRefusal(
   active: ActivatedOperations,
   target: ActivatedOperations,
 ): string | undefined {
-  if (target.activated.version === active.activated.version) return upgrades.findMisfit(target);
+  if (target.activated.version >= active.activated.version) return upgrades.findMisfit(target);
   return (
     `${active.application} cannot go back to release ${target.release}, because the data of ${active.name} has been migrated since. ` +
     'Correct the source, run `npx decoraft release`, and deploy; a further migration can bring the old fields back. If the ' +
@@ -198,6 +224,7 @@ function listConsequences(
   active: ActivatedOperations,
   target: ActivatedOperations,
 ): readonly string[] {
+  if (active.release === target.release) return [];
   const notes: string[] = [];
   const note = (names: readonly string[], consequence: string): void => {
     if (names.length > 0) notes.push(`${consequence}: ${[...new Set(names)].join(', ')}`);
@@ -218,7 +245,7 @@ function listConsequences(
 
   const changed = findChangedParts(target.code?.fingerprint, active.code?.fingerprint);
   const indexes = changed.filter((part) => part.startsWith(INDEX_PART) || isTableIndexPart(part));
-  note(indexes, 'These indexes are unavailable until they have been built again');
+  note(indexes, `Release ${active.release} keeps running until these indexes are built`);
 
   if (isWorkflow(machines.find(active.activated.machine)!.active.table))
     notes.push(

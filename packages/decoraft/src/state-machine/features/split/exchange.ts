@@ -14,10 +14,12 @@ import { Splitter } from './split.js';
 import type { SplitGroup } from './split-group.js';
 import type { Link } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
+import { JointSwitch } from './joint-switch.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
 export class SplitExchange {
   readonly backlogs: Backlogs;
+  readonly jointSwitch: JointSwitch;
   readonly messages: MessageRouter;
   readonly root: RootState;
   readonly splitter: Splitter;
@@ -30,6 +32,7 @@ export class SplitExchange {
     this.backlogs = new Backlogs(replica, split);
     this.messages = new MessageRouter(replica, split, this.backlogs);
     this.root = new RootState(replica, split);
+    this.jointSwitch = new JointSwitch(replica, split, this.root);
     this.splitter = new Splitter(replica, split, this.messages, this.root);
   }
 
@@ -73,7 +76,13 @@ export class SplitExchange {
       case 'backlog':
         this.backlogs.receive(item, from);
         return undefined;
+      case 'ready':
+        this.jointSwitch.receive(item, from);
+        return undefined;
       case 'settings':
+        this.root.receiveFromParent(item);
+        this.jointSwitch.review();
+        return undefined;
       case 'pauses':
       case 'session-opened':
       case 'session-ended':

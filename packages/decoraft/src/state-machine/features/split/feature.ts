@@ -21,6 +21,7 @@ import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
 import type { SplittableReplica } from './splittable-replica.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { StagedRelease } from '../../replica/machines/staged-releases.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
 export class Split extends SplitGroup implements Feature, Ownership {
@@ -77,10 +78,24 @@ export class Split extends SplitGroup implements Feature, Ownership {
   mayActivate({ id, name, table, version }: RegisteredMachine): boolean {
     const { behaviours } = this.#exchange.root;
     if (this.#listCopiedApplications().includes(getApplication({ name, table }))) return false;
-    if (!behaviours || behaviours.get(id) === hashBehaviour(version, table)) return true;
+    const behaviour = hashBehaviour(version, table);
+    if (!behaviours || behaviours.get(id) === behaviour) return true;
+    if (this.isReady) return this.#exchange.root.hasStaged(id, behaviour);
     // The next settings may be queued after an entity that needs this class. But a child that equals the root
     // must stay so: its hand-over may be in flight.
-    return !this.isReady && behaviours.get(id) !== this.#replica.machines.activations.of(id)?.behaviour;
+    return behaviours.get(id) !== this.#replica.machines.activations.of(id)?.behaviour;
+  }
+
+  listAwaited(release: StagedRelease): readonly string[] {
+    return this.#exchange.jointSwitch.listAwaited(release);
+  }
+
+  isAbandoned(release: StagedRelease): boolean {
+    return this.#exchange.jointSwitch.isAbandoned(release);
+  }
+
+  buildsUpdated(): void {
+    this.#exchange.jointSwitch.report();
   }
 
   /** Returns the definitions of the root to which this descendant has yet to switch, because of a rollback. */
@@ -89,18 +104,25 @@ export class Split extends SplitGroup implements Feature, Ownership {
     // The first entry of a new group would replace them.
     if (activations.semanticsVersion === undefined) return [];
     const copied = this.#listCopiedApplications();
-    return this.#exchange.root.entities.filter((definition) => {
-      const own = activations.of(definition.machine)?.activated;
+    return this.#rootTargets.filter((definition) => {
+      const own = this.#replica.machines.findTarget(definition.machine)?.activated;
       if (!copied.includes(this.#getApplication(definition))) return false;
       if (own && own.version > definition.version) return false;
       return JSON.stringify(own) !== JSON.stringify(definition);
     });
   }
 
+  /** The definitions that the root has after its staged switches. A part that does not serve yet stages nothing. */
+  get #rootTargets(): readonly MachineDefinition[] {
+    const { entities, staged } = this.#exchange.root;
+    const next = this.isReady ? staged.map(({ activated }) => activated) : [];
+    return [...entities.filter(({ machine }) => !next.some((other) => other.machine === machine)), ...next];
+  }
+
   /** Only the root creates the marks of rollbacks. If one machine has a mark, its whole application copies the root. */
   #listCopiedApplications(): readonly string[] {
     const { activations } = this.#replica.machines;
-    return this.#exchange.root.entities
+    return this.#rootTargets
       .filter(({ machine, rollback }) => rollback ?? activations.of(machine)?.activated.rollback)
       .map((definition) => this.#getApplication(definition));
   }

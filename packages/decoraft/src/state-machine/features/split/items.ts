@@ -11,7 +11,7 @@ import type { Removal } from '../../replica/registry/machine-registry.js';
 import type { Kept } from '../keys/idempotency-keys.js';
 import type { PauseOrder } from '../pauses/pauses.js';
 
-export type Item = CopyItem | RootItem | MessageItem | BacklogItem | EventItem;
+export type Item = CopyItem | RootItem | MessageItem | BacklogItem | ReadyItem | EventItem;
 
 /** From a parent to its new child, in this order. */
 export type CopyItem =
@@ -60,6 +60,8 @@ export interface Settings {
   readonly singles: readonly MachineDefinition[];
   /** The other machines. A descendant copies such a definition if that or its own has the mark of a rollback. */
   readonly entities: readonly MachineDefinition[];
+  /** Their definitions in the staged releases: see `joint-switch.ts`. */
+  readonly staged: readonly MachineDefinition[];
   readonly removals: readonly Removal[];
   /** See `hashBehaviour`. No descendant activates other code, which may need newer {@link singles}. */
   readonly behaviours: readonly (readonly [machine: MachineId, hash: number])[];
@@ -85,6 +87,12 @@ export interface BacklogItem {
   readonly user: string;
   /** The highest result of `GroupLedger.getExhausted` or `getOverdrawn` in the sender and the groups beyond it. */
   readonly exhausted: number;
+}
+
+/** From a child to its parent: the staged classes of the root to which it can switch. A later one replaces it. */
+export interface ReadyItem {
+  readonly kind: 'ready';
+  readonly classes: readonly string[];
 }
 
 /** From a descendant to the named subscriptions of the root. */

@@ -42,6 +42,8 @@ export class RootState implements EventSink {
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   /** In a descendant: see {@link Settings.entities}. */
   entities: readonly MachineDefinition[] = [];
+  /** In a descendant: see {@link Settings.staged}. */
+  staged: readonly ActivatedOperations[] = [];
   /** In a descendant: see {@link Settings.behaviours}. */
   behaviours: ReadonlyMap<MachineId, number> | undefined;
 
@@ -55,12 +57,17 @@ export class RootState implements EventSink {
     return this.#events.size > 0;
   }
 
+  hasStaged(machine: MachineId, behaviour: number): boolean {
+    return this.staged.some((table) => table.activated.machine === machine && table.behaviour === behaviour);
+  }
+
   /** Must be called after the state was restored. */
   restored(): void {
     const settings =
       this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
     this.entities = settings?.entities ?? [];
+    this.staged = settings?.staged.map(toActivatedOperations) ?? [];
     this.behaviours = settings && new Map(settings.behaviours);
     this.singles = indexByNames(settings?.singles.map(toActivatedOperations) ?? []);
   }
@@ -77,6 +84,7 @@ export class RootState implements EventSink {
         .filter(({ machine }) => !entities.stores.has(machine) && !isSystemMachine(machine))
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
       entities: activations.all.filter(({ machine }) => entities.stores.has(machine)),
+      staged: machines.staged.definitions.filter(({ machine }) => entities.stores.has(machine)),
       removals: this.#replica.removals.all,
       behaviours: activations.all.map(({ machine }) => [machine, activations.of(machine)!.behaviour]),
       events: named?.listEvents() ?? [],

@@ -30,7 +30,7 @@ interface Core extends LimitsSource {
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
 export class SplitGroup implements Omit<
   Ownership,
-  'findRemote' | 'forward' | 'mayActivate' | 'noteRowChange'
+  'buildsUpdated' | 'findRemote' | 'forward' | 'isAbandoned' | 'listAwaited' | 'mayActivate' | 'noteRowChange'
 > {
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
@@ -191,6 +191,7 @@ export class SplitGroup implements Omit<
       isOutdated: false,
       received: 0,
       incomplete: [],
+      readyClasses: [],
     };
     this.state.links.push(link);
     return link;

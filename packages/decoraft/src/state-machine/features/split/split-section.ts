@@ -77,9 +77,10 @@ function encode(state: SplitState): Uint8Array {
   writeCursor(writer, purge?.cursor);
   if (purge) writer.f64(purge.dueMs);
   writer.u32(links.length);
-  for (const { confirmed, group, incomplete, isOutdated, lane, outgoing, received } of links) {
+  for (const { confirmed, group, incomplete, isOutdated, lane, outgoing, readyClasses, received } of links) {
     writer.text(group).text(lane).u53(received).u53(confirmed).u8(Number(isOutdated));
     writeItemParts(writeItemParts(writer, outgoing), incomplete);
+    writer.text(JSON.stringify(readyClasses));
   }
   return writer.finish();
 }
@@ -155,6 +156,7 @@ function readLink(reader: ByteReader): Link {
   const isOutdated = reader.u8() === 1;
   const outgoing = readItemParts(reader);
   const incomplete = readItemParts(reader);
+  const readyClasses = JSON.parse(reader.text()) as string[];
   const outgoingBytes = outgoing.reduce((sum, { bytes }) => sum + bytes.length, 0);
-  return { group, lane, received, confirmed, isOutdated, outgoing, outgoingBytes, incomplete };
+  return { group, lane, received, confirmed, isOutdated, outgoing, outgoingBytes, incomplete, readyClasses };
 }

@@ -51,6 +51,8 @@ export interface Link {
   received: number;
   /** The parts of an item from the neighbour whose last part is missing. */
   incomplete: ItemPart[];
+  /** The last `ReadyItem` that a child has sent through this link. */
+  readyClasses: readonly string[];
 }
 
 /** The place of a group in a tree of split groups. Part of the replicated state. */

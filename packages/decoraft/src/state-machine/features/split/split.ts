@@ -114,7 +114,9 @@ export class Splitter {
     const { isComplete, kept, next } = keys.state.list(copy.nextKept, this.#rules.keysPerStep);
     for (const one of kept) this.#split.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
-    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
+    // The child builds no index before it serves, so all its entities must have the entries of one release.
+    const isStaging = this.#replica.machines.staged.all.length > 0;
+    if (isComplete && mayHandOver && !isStaging) this.#handOver(copy, timeMs);
   }
 
   /** Deletes some entities that a child has received, if that is due. */

@@ -110,8 +110,6 @@ export class Workflows implements Feature {
    */
   restored(): void {
     for (const machine of this.machines) {
-      // An index cannot be read while it is being built. Then missing code is only noticed when a run needs it.
-      if (this.#getIndexes(machine).isBuilding) continue;
       for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
         const [code, releaseId, release] = key;
         this.#core.pins.assertKept(machine, RUN_PART, { code, releaseId, release });
@@ -177,7 +175,7 @@ export class Workflows implements Feature {
     try {
       return this.readPage(machine, 'byState', { prefix: ['paused'], limit: 1 }).items.length > 0;
     } catch (thrown) {
-      // A node must also report its status while an index is being built, or while its rows are damaged.
+      // A node must also report its status while its rows are damaged.
       if (thrown instanceof DecoraftError) return false;
       throw thrown;
     }

@@ -33,7 +33,7 @@ export function runStepQuery(core: ReplicaCore, query: StepQuery): StepReply {
     return { kind: 'value', data: queries.runDelegated(bound, allArgs, query) };
   } catch (thrown) {
     const error = DecoraftError.from(thrown);
-    // The method may have read an index that is still being built.
+    // The method may have called a machine that is not deployed yet.
     if (hasCode(error.cause, 'Unavailable')) throw error;
     if (!isDeliberate(error)) throw toHopelessStep(error) ?? error;
     return encodeErrorReply(error, 'refused', (value) => codec.encode(value));

@@ -134,7 +134,7 @@ export class CommandRunner {
       const isTransient = obstacles.hasBegun
         ? obstacles.transientError !== undefined
         : !(thrown instanceof CallFailed) && bound?.accepts(message.args) === true;
-      if (isTransient) return { kind: 'transient', error, dependsOnOthers: obstacles.dependsOnOthers };
+      if (isTransient) return { kind: 'transient', error };
       options.onCommand?.(message, position, error);
       return { kind: 'failed', error, thrown };
     }
@@ -187,7 +187,7 @@ export class CommandRunner {
       return codec.decode(result) === 'more';
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      // An index is being built. Without another try, the session would hold its items forever.
+      // The receiver of a nested call is not deployed yet. Without another try, the session would hold its items forever.
       if (obstacles.transientError?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;

@@ -66,8 +66,8 @@ export interface Backlog {
 export type DeliveryOutcome = { readonly kind: 'succeeded'; readonly result: Uint8Array } | DeliveryFailure;
 
 export type DeliveryFailure =
-  /** The command needs other code, or an index that is being built. It has had no effect, and can run again. */
-  | { readonly kind: 'transient'; readonly error: MessageError; readonly dependsOnOthers: boolean }
+  /** The command needs other code. It has had no effect, and can run again. */
+  | { readonly kind: 'transient'; readonly error: MessageError }
   /** The command does not fit, now or ever. It has had no effect. */
   | {
       readonly kind: 'no-room';

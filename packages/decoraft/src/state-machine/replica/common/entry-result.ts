@@ -48,6 +48,7 @@ export type Effect =
   | HookFailed
   | MachineUpgraded
   | MigrationFailed
+  | StagingChanged
   | MachineRemoved
   | EntityFailed
   | ErrorWithheld
@@ -155,6 +156,14 @@ export interface MachineUpgraded {
   readonly release: number;
   /** False for a new machine, and if a deployment has changed neither the release nor the arguments. */
   readonly hasNewBehaviour: boolean;
+}
+
+/** The switch to a release has begun to wait for its indexes, or such a release was cancelled or replaced. */
+export interface StagingChanged {
+  readonly kind: 'release-staged' | 'release-dropped';
+  readonly index: number;
+  readonly application: string;
+  readonly release: number;
 }
 
 /** A machine could not switch, as after a failed migration. All machines of its application keep their release. */

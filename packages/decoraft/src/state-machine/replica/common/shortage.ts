@@ -33,10 +33,6 @@ export type Need =
   | { readonly kind: 'dead-letter'; readonly maxFraction: number }
   /** A try with the full time limit, after the faults of other calls had shortened it. */
   | { readonly kind: 'full-limit'; readonly dueMs: number }
-  /** The end of the background work that builds the indexes of the receiver's tables. */
-  | { readonly kind: 'index' }
-  /** The end of all builds of indexes in the group, for a command that depends on other entities. */
-  | { readonly kind: 'all-indexes' }
   /** Other code. `missing` is set if the command sends to a machine that the group has not activated. */
   | { readonly kind: 'release'; readonly missing?: MachineId };
 

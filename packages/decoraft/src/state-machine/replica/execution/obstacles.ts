@@ -5,7 +5,7 @@
  *
  * - The group has no room for a message or timer. The method does not notice that, and runs to its end, because only
  *   then is the size of the whole command known. {@link Obstacles.shortage} keeps it: see `common/shortage.ts`.
- * - The method cannot continue: an index is being built, or the receiver of a message is not deployed yet. The method
+ * - The method cannot continue: the receiver of a message or of a nested call is not deployed yet. The method
  *   may catch or wrap such an error, so {@link Obstacles.transientError} keeps the first one.
  *
  * The cause of the command decides what follows:
@@ -13,7 +13,7 @@
  * - A **client** receives the error of a shortage, and otherwise the outcome of the method.
  * - A **message or timer** is rolled back and waits, even if the method has caught the error. Otherwise the load of
  *   the group would decide what accepted work does.
- * - **`sessionEnded()`** runs again at a later entry if it has failed while an index was being built.
+ * - **`sessionEnded()`** runs again at a later entry if a nested call has failed for that reason.
  */
 import { DecoraftError } from '../../../base/index.js';
 import { type Shortage, ShortageError } from '../common/shortage.js';
@@ -28,8 +28,6 @@ export interface Claimant extends Pick<CommandPosition, 'cause' | 'principal'> {
 export class Obstacles {
   /** The first transient error that the command has met. */
   transientError: DecoraftError | undefined;
-  /** Whether the command has used `ref`, or has added a key to a unique index. */
-  dependsOnOthers = false;
   /** Set if the group has no room for the messages or timers of the command. */
   shortage: Shortage | undefined;
   /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */

@@ -2,12 +2,6 @@
 import type { AnyTable } from '../../api/table.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
-/** The command that may write to the tables. */
-export interface Writer {
-  /** Runs a check whose error is transient: see `execution/obstacles.ts`. */
-  demand(check: () => void): void;
-}
-
 export interface TableOpener {
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
   open(machine: RegisteredMachine): OpenTables | undefined;

@@ -17,7 +17,6 @@ import type { GroupLedger } from './group-ledger.js';
 import type { Features } from '../registry/seams.js';
 import type { Timers } from '../timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
-import type { MachineId } from '../../../protocol/index.js';
 
 /**
  * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
@@ -220,26 +219,9 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
   readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
-  readonly indexes: { readonly isBuilding: boolean };
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: GroupLedger;
-  readonly sweeps: {
-    hasRows(): boolean;
-    isRewriting(machine: MachineId, key: string | undefined): boolean;
-  };
   readonly timers: Timers;
-}
-
-const isBuildingIndexes = ({ indexes, sweeps }: Resources): boolean => indexes.isBuilding || sweeps.hasRows();
-
-/** Returns what a letter waits for after a transient error. The error itself does not tell. */
-export function findTransientNeed(
-  core: Resources,
-  { key, machine }: Message,
-  dependsOnOthers: boolean,
-): Need {
-  if (core.sweeps.isRewriting(machine, key)) return { kind: 'index' };
-  return { kind: dependsOnOthers && isBuildingIndexes(core) ? 'all-indexes' : 'release' };
 }
 
 /**
@@ -268,10 +250,6 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
       return capacity.getDeadLetterFraction(message) < need.maxFraction;
     case 'full-limit':
       return need.dueMs <= core.time;
-    case 'index':
-      return !core.sweeps.isRewriting(machine, key);
-    case 'all-indexes':
-      return !isBuildingIndexes(core);
     case 'release':
       // Only an attempt shows what other code does, so an upgrade calls `Messages.wakeAll`.
       return false;

@@ -49,7 +49,7 @@ import type { PausableWork } from '../common/pausable.js';
 import { type Need, type Shortage, ShortageError } from '../common/shortage.js';
 import type { Section } from '../common/sections.js';
 import type { Timer } from '../timers/timers.js';
-import { Capacity, findTransientNeed, isMet, MAX_ERROR_LENGTH, type Resources } from './capacity.js';
+import { Capacity, isMet, MAX_ERROR_LENGTH, type Resources } from './capacity.js';
 import type {
   Address,
   Backlog,
@@ -525,7 +525,7 @@ export class Messages implements Delivery {
     } else if (shortage && !shortage.isTooLarge && !hasMissedDeadline) {
       this.#waitFor(shortage.need, mailbox, error);
     } else if (failure.kind === 'transient') {
-      this.#waitFor(findTransientNeed(this.#core, letter.message, failure.dependsOnOthers), mailbox, error);
+      this.#waitFor({ kind: 'release' }, mailbox, error);
     } else {
       // The dead letter gets a new, highest ID. An operator who has listed a range of IDs can then discard that
       // range, and never removes a letter that has failed in the meantime.

@@ -24,6 +24,7 @@ import { createReleasedInstance } from '../machines/released-instance.js';
 import { createSingleInstance } from './single-instance.js';
 import { VersionedMachine, type VersionedMachineOptions } from '../machines/versioned-machine.js';
 import { ShortageError } from '../common/shortage.js';
+import { StagedReleases } from '../machines/staged-releases.js';
 
 export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly features: Features;
@@ -57,6 +58,7 @@ export function createRemovedError(name: string): DecoraftError {
 /** Holds the machines of this build, and the versions that the group has activated. */
 export class MachineRegistry {
   readonly activations = new ActivatedVersions();
+  readonly staged = new StagedReleases((table) => this.select(table));
   /** Replicated. The build may still register these machines. */
   removals = new Map<MachineId, Removal>();
   /** The machines that a message has needed before their activation. Only a hint for the leader. */
@@ -203,6 +205,11 @@ export class MachineRegistry {
   /** Returns the activated operations of a machine, in this group or in the one that runs it. */
   findTable(id: MachineId): ActivatedOperations | undefined {
     return this.activations.of(id) ?? this.#options.features.ownership.findRemote(id);
+  }
+
+  /** Returns the operations that a machine has after the switch to its staged release; without one, the active ones. */
+  findTarget(id: MachineId): ActivatedOperations | undefined {
+    return this.staged.of(id)?.table ?? this.activations.of(id);
   }
 
   /** See `SchedulingGroup.assertNotRemoved`. */

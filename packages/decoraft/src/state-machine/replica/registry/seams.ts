@@ -29,6 +29,7 @@ import type { WriteObserver } from '../../fields/object-graph.js';
 import type { UndoLog } from '../../fields/undo-log.js';
 import type { Obstacles } from '../execution/obstacles.js';
 import type { CommandPosition } from '../common/position.js';
+import type { StagedRelease } from '../machines/staged-releases.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
@@ -145,6 +146,12 @@ export interface Ownership {
   readonly backlogs?: UserBacklogs;
   /** Whether the machines that this class may send messages to are active in the other groups. */
   mayActivate(own: RegisteredMachine): boolean;
+  /** Returns the neighbours for which the switch to a staged release must wait. */
+  listAwaited(release: StagedRelease): readonly string[];
+  /** Whether the other groups will not switch to a staged release, because it was cancelled or replaced there. */
+  isAbandoned(release: StagedRelease): boolean;
+  /** Called when the builds of indexes have visited all changed entities. */
+  buildsUpdated(): void;
 }
 
 /** The messages of users that are in other groups, or on their way there. */
@@ -177,6 +184,9 @@ const OWNS_EVERYTHING: Ownership = {
   getOutgoing: () => ({ count: 0, bytes: 0 }),
   forward() {},
   mayActivate: () => true,
+  listAwaited: () => [],
+  isAbandoned: () => false,
+  buildsUpdated() {},
 };
 
 /** Runs access rules as a part of one call. */

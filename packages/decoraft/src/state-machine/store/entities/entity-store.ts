@@ -19,7 +19,13 @@
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
-import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
+import {
+  checkEntityKey,
+  hasPartitions,
+  type MachineId,
+  MAX_LISTED_KEYS,
+  type SessionId,
+} from '../../../protocol/index.js';
 import { CallFailed, type UserCall } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -68,6 +74,7 @@ export interface EntityStoresOptions {
 export interface EntityGroup extends ReplicaContext {
   readonly options: EntityStoresOptions;
   readonly tables: TableStores;
+  readonly builds: { noteChange(machine: MachineId, key: string): void };
   readonly commands: {
     release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;
   };
@@ -104,7 +111,7 @@ export class EntityStore {
   }
 
   /** The `hashBehaviour` of the code that the group has activated. */
-  get #behaviour(): number {
+  get behaviour(): number {
     return this.#core.machines.activations.of(this.machine.id)?.behaviour ?? 0;
   }
 
@@ -197,7 +204,7 @@ export class EntityStore {
   #markFailed(entity: Entity, error: DecoraftError): void {
     if (!entity.exists || this.#hasFailed(entity)) return;
     this.prepareChange(entity);
-    entity.header.failedBehaviour = this.#behaviour;
+    entity.header.failedBehaviour = this.behaviour;
     entity.header.hadFault = error instanceof CallFailed;
     this.#markChanged(entity);
     const { effects, visibleIndex: index } = this.#core;
@@ -233,14 +240,14 @@ export class EntityStore {
   }
 
   #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
-    return failedBehaviour !== 0 && failedBehaviour === this.#behaviour;
+    return failedBehaviour !== 0 && failedBehaviour === this.behaviour;
   }
 
   /** Returns the first keys of the entities that the active code cannot wake. */
   listFailed(limit: number): readonly string[] {
     try {
       return this.#rows
-        .listFailed(this.#behaviour, limit)
+        .listFailed(this.behaviour, limit)
         .filter((key) => this.#ownership.holds(this.machine.id, key));
     } catch {
       // Monitoring must continue after the disk has failed.
@@ -273,6 +280,7 @@ export class EntityStore {
     header.changedAt = this.#core.visibleIndex;
     this.#cache.recount(entity);
     this.#markChanged(entity);
+    this.#core.builds.noteChange(this.machine.id, entity.key);
   }
 
   /** Includes the entities that have moved, until they are purged. */
@@ -349,6 +357,7 @@ export class EntityStore {
     this.#rows.set(key, record);
     this.#rows.updateIndexes(key, NOT_INDEXED, header);
     this.#count(header.version, 1);
+    this.#core.builds.noteChange(this.machine.id, key);
   }
 
   /** Removes an entity that another group holds now. Returns false if it is still here. */
@@ -530,6 +539,22 @@ export class EntityStore {
     if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
   }
 
+  /** Serves the build of indexes. The fields of the entity stay as they are. @throws CallFailed */
+  addStagedEntries(key: string): void {
+    const { calls, machines } = this.#core;
+    const { indexer, machine } = this;
+    if (indexer.staged.length === 0 || !this.#ownership.holds(machine.id, key)) return;
+    const entity = this.load(key);
+    const { entries } = entity.header;
+    if (!entity.exists || indexer.hasStaged(entries)) return;
+    const { runnable } = machines.staged.of(machine.id)!;
+    const record = entity.encode();
+    const added = calls.runLogged({ machine, method: `a new index of ${machine.name}`, key }, () =>
+      indexer.readStaged(key, () => new Entity(this, key, record).instantiate(this.#versions, runnable)),
+    );
+    this.changeHeader(key, (own) => this.#setEntries(own, [...indexer.selectActive(entries), ...added]));
+  }
+
   /** Serves the sweep. If the migration throws, the entity keeps its fields. Returns false if it needs another visit. */
   *migrate(key: string): PausableWork<boolean> {
     const { calls } = this.#core;
@@ -541,35 +566,23 @@ export class EntityStore {
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
     // Queries may evict the entity while a step is suspended.
     const getEntity = (): Entity => this.#cache.get(key) ?? this.load(key);
-    // Two steps, because a fault of the migration fails the entity, while a fault of an index only fails its entries.
-    yield* calls.step(() => this.#tryWake(getEntity()));
     const isStored = yield* calls.step(() => this.#storeMigrated(getEntity()));
     return !isStored || !this.machine.instance.sessionEnded || (yield* this.#releaseAll(key, endedSessions));
   }
 
-  #tryWake(entity: Entity): void {
-    try {
-      this.#core.calls.runLogged(this.#describeWake(entity), () => this.wake(entity));
-    } catch (thrown) {
-      if (thrown === SUSPENDED) throw thrown;
-      if (thrown instanceof CallFailed) this.#markFailed(entity, thrown);
-    }
-  }
-
   /** Stores an entity with the active version and its new index entries. Returns false if its code has failed. */
   #storeMigrated(entity: Entity): boolean {
-    const { machine } = this;
     this.prepareChange(entity);
     try {
-      this.#core.calls.runLogged({ machine, method: `an index of ${machine.name}`, key: entity.key }, () => {
+      this.#core.calls.runLogged(this.#describeWake(entity), () => {
         const awake = this.wake(entity);
-        this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, awake));
+        this.#setEntries(entity, this.indexer.read(awake));
         this.#core.tables.storeInitialRows(awake);
       });
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      // `wake` or a verdict has reported the error.
-      this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, undefined));
+      this.#markFailed(entity, DecoraftError.from(thrown));
+      this.#setEntries(entity, this.indexer.selectActive(entity.header.entries));
       this.#markChanged(entity);
       return false;
     }
@@ -578,7 +591,7 @@ export class EntityStore {
     return true;
   }
 
-  /** Returns false if the entity keeps a session, which waits for an index. */
+  /** Returns false if the entity keeps a session, which waits for a release. */
   *#releaseAll(key: string, sessions: readonly EndedSession[]): PausableWork<boolean> {
     const { calls, commands } = this.#core;
     const release = (session: EndedSession) =>
@@ -597,8 +610,6 @@ export class EntityStore {
   #setEntries({ header, key }: Entity, entries: EntityHeader['entries']): void {
     this.indexer.store(key, header.entries, entries);
     header.entries = entries;
-    // As after a migration, the next writer does not pay for the growth.
-    header.meter &&= { ...header.meter, version: 0 };
   }
 
   #create(entity: Entity): void {
@@ -614,6 +625,7 @@ export class EntityStore {
     entity.unsaved = undefined;
     this.#cache.delete(entity);
     this.#count(entity.header.version, -1);
+    this.#core.builds.noteChange(this.machine.id, entity.key);
   }
 
   #count(version: number, change: number): void {

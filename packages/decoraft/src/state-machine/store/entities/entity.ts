@@ -158,19 +158,15 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
   }
 
   /**
-   * Returns a new instance of the active class with the fields of the record, migrated if necessary.
+   * Returns a new instance of a class with the fields of the record, migrated if necessary.
    *
    * @throws What a constructor or migration throws.
    */
-  instantiate(machine: VersionedMachine): RegisteredMachine {
+  instantiate(machine: VersionedMachine, target = machine.active): RegisteredMachine {
     const { header, state } = this;
-    const { active } = machine;
-    if (!state) return this.#create(active);
-    return this.#create(
-      active,
-      { deletedFields: header.deletedFields, state },
-      machine.getMigrations(header, active),
-    );
+    if (!state) return this.#create(target);
+    const fields = { deletedFields: header.deletedFields, state };
+    return this.#create(target, fields, machine.getMigrations(header, target));
   }
 
   #encodeFields(machine: RegisteredMachine): StoredFields {

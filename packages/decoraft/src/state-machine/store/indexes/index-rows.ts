@@ -27,7 +27,7 @@ import type { Draft } from '../row-changes.js';
 export const ID_LENGTH = 10;
 /** The last character of an ID is a capital letter, which stands for the options. */
 const FIRST_MARK = 0x41;
-/** The key of an entry that a sweep could not compute. No encoded key equals it. */
+/** The key of an entry for which the code of a staged release has thrown. No encoded key equals it. */
 export const FAILED = '\xff';
 
 interface IndexTraits {
@@ -57,6 +57,12 @@ export function toIndexSet<Member extends Index>(all: readonly Member[]): IndexS
     all,
     unique: all.filter(({ id }) => readTraits(id).isUnique),
   };
+}
+
+/** Returns the entries that belong to these indexes. */
+export function selectEntries(entries: Entries, { all }: IndexSet): Entries {
+  const isSelected = ({ index }: StoredEntry): boolean => all.some(({ id }) => id === index);
+  return entries.every(isSelected) ? entries : entries.filter(isSelected);
 }
 
 /** @param code The name of the index, and the hash of its part of the fingerprint. */
@@ -137,6 +143,11 @@ export class IndexRows {
     return this.listSuffixes(ENTRY_FAILURE + index, limit);
   }
 
+  /** Whether an index has a {@link FAILED} entry, or duplicates. */
+  isBlocked({ id }: Index): boolean {
+    return [ENTRY_FAILURE, DUPLICATE].some((kind) => this.listSuffixes(kind + id, 1).length > 0);
+  }
+
   /** Returns the rest of the first keys in this scope that begin with `start`. */
   listSuffixes(start: RowKey, limit: number): readonly RowKey[] {
     const prefix = this.#scope + start;
@@ -189,8 +200,7 @@ export class IndexRows {
   }
 }
 
-export const decodeCount = (value: Uint8Array | undefined): number =>
-  value ? new ByteReader(value).u53() : 0;
+const decodeCount = (value: Uint8Array | undefined): number => (value ? new ByteReader(value).u53() : 0);
 
 const encodeValue = ({ value }: StoredEntry): Uint8Array =>
   value === '' ? NO_BYTES : new ByteWriter(value.length).latin1(value).finish();

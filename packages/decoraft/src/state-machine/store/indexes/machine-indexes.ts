@@ -1,4 +1,4 @@
-import { getErrorMessageWithoutCode } from '../../../base/index.js';
+import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import {
   COUNT_PART,
   createBuildingError,
@@ -14,34 +14,17 @@ import {
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import type { Obstacles } from '../../replica/execution/obstacles.js';
-import { decodeText, encodeText } from '../../../rows/index.js';
+import { encodeText } from '../../../rows/index.js';
 import type { Entries } from '../../replica/common/stored-entries.js';
 import { COVERAGE } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft, RowChanges } from '../row-changes.js';
-import {
-  createIndexId,
-  decodeCount,
-  FAILED,
-  type Index,
-  IndexRows,
-  type IndexSet,
-  toIndexSet,
-} from './index-rows.js';
+import { createIndexId, selectEntries, FAILED, IndexRows, type IndexSet, toIndexSet } from './index-rows.js';
 import { OpenIndex } from './open-index.js';
 import { type EntityIndex, runIndexMethods } from './read-entry.js';
+import type { StagedMachine } from '../../replica/machines/staged-releases.js';
 
-export interface IndexStatus {
-  readonly machine: string;
-  readonly index: string;
-  /** The entities that its build has not reached. */
-  readonly pending: number;
-  /** The first entities whose entries its build could not compute. */
-  readonly failed: readonly string[];
-  /** For the first keys that a unique index has several times: the first entities with each. */
-  readonly duplicates: readonly (readonly string[])[];
-}
+const stagedByMachine = new WeakMap<StagedMachine, readonly EntityIndex[]>();
 
 /** The indexes of one class of entities. */
 export class MachineIndexes {
@@ -63,16 +46,24 @@ export class MachineIndexes {
     return this.#active.id;
   }
 
-  /** Whether an index cannot respond before a sweep has visited further entities. */
-  get isBuilding(): boolean {
-    return this.#active.all.some(({ id }) => this.#countPending(id) > 0);
+  get names(): readonly string[] {
+    return this.#active.all.map(({ name }) => name);
   }
 
-  /** Whether any entity has entries that are not {@link isCurrent}. */
+  /** The indexes that a staged release adds. */
+  get staged(): readonly EntityIndex[] {
+    const machine = this.#core.machines.staged.of(this.#store.id);
+    if (!machine) return [];
+    if (!stagedByMachine.has(machine)) {
+      const added = listIndexes(machine.table, machine.table.name).filter(({ id }) => !this.#isActive(id));
+      stagedByMachine.set(machine, added);
+    }
+    return stagedByMachine.get(machine)!;
+  }
+
+  /** Whether any entity has entries of an index that is not active. */
   get needsSweep(): boolean {
-    const isSound = (stored: string): boolean =>
-      this.#active.all.some(({ id }) => id === stored) && this.#rows.listFailed(stored, 1).length === 0;
-    return this.isBuilding || !this.#rows.listSuffixes(COVERAGE, Infinity).every(isSound);
+    return !this.#rows.listSuffixes(COVERAGE, Infinity).every((id) => this.#isActive(id));
   }
 
   get #table(): Pick<OperationTable, 'code'> {
@@ -90,78 +81,62 @@ export class MachineIndexes {
     return this.#cached.indexes;
   }
 
+  #isActive(id: string): boolean {
+    return this.#active.all.some((index) => index.id === id);
+  }
+
+  /** Whether an entity has entries for all active indexes, and for no other. */
   isCurrent(entries: Entries): boolean {
-    return listIds(entries).join('') === this.id && entries.every(({ key }) => key !== FAILED);
+    return this.selectActive(entries) === entries && listIds(entries).length === this.#active.all.length;
+  }
+
+  selectActive(entries: Entries): Entries {
+    return selectEntries(entries, this.#active);
+  }
+
+  /** Each change of an entity drops its staged entries. So those that it has are valid, even from an earlier build. */
+  hasStaged(entries: Entries): boolean {
+    return this.staged.every(({ id }) => entries.some(({ index, key }) => index === id && key !== FAILED));
   }
 
   /**
-   * Returns the entries of an entity before a command. If the build of a new index has not reached the entity yet,
-   * this computes them, so that {@link read} can tell whether the old state or the command is to blame for an error.
-   */
-  complete(stored: Entries, entity: RegisteredMachine): Entries {
-    const isComplete = this.#active.all.every(({ id }) => covers(stored, id));
-    return isComplete ? stored : this.rebuild(stored, entity);
-  }
-
-  /**
-   * Runs the index methods after a command. They cannot change `entity`.
+   * Runs the methods of the active indexes. They cannot change `entity`.
    *
-   * @param stored The result of {@link complete}; `undefined` if the command creates the entity.
-   * @throws DecoraftError `CommandRejected` if a method fails for a new entity, or for one that its index covers.
+   * @throws DecoraftError `CommandRejected` if one fails.
    */
-  read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
-    return runIndexMethods(entity, this.#active.all, this.#core, ({ id }, error) => {
-      // The state of an existing entity may be older than the index, and never have had a valid entry. The
-      // command is not to blame then, and refusing it would refuse all commands of that entity.
-      const hadValidEntry = stored?.some((entry) => entry.index === id && entry.key !== FAILED);
-      if (stored === undefined || hadValidEntry) throw error;
+  read(entity: RegisteredMachine): Entries {
+    return runIndexMethods(entity, this.#active.all, this.#core, (error) => {
+      throw error;
     });
   }
 
-  /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */
-  rebuild(before: Entries, entity: RegisteredMachine | undefined): Entries {
+  /** Like {@link read}, for the staged indexes. An error, also of `wake`, is logged and becomes a `FAILED` entry. */
+  readStaged(key: string, wake: () => RegisteredMachine): Entries {
     const { effects, visibleIndex: index } = this.#core;
-    const { all } = this.#active;
-    if (!entity)
-      return all.flatMap(({ id }) =>
-        covers(before, id)
-          ? before.filter((entry) => entry.index === id)
-          : { index: id, key: FAILED, value: '' },
-      );
-    const { key = '', name: machine } = entity;
-    return runIndexMethods(entity, all, this.#core, (_failed, error) => {
-      const message = `${getErrorMessageWithoutCode(error)}, so it lacks the entity ${JSON.stringify(key)}`;
-      effects.addEffects([{ kind: 'entity-failed', index, machine, key, code: error.code, message }]);
-    });
-  }
-
-  /**
-   * Adds new entries of an entity to a transaction.
-   *
-   * @param claimant Set if a command has caused them, so that their unique keys must be free.
-   * @throws DecoraftError `Unavailable` for a new key in a unique index whose build has not reached all entities.
-   */
-  update(
-    changes: RowChanges,
-    key: string,
-    before: Entries,
-    after: Entries,
-    claimant?: Pick<Obstacles, 'demand' | 'dependsOnOthers'>,
-  ): void {
-    if (before === after || before.length + after.length === 0) return;
-    const draft = changes.getDraft(this.#store);
-    const rows = new IndexRows(draft);
-    const claimCount = draft.claims.length;
-    for (const id of listIds(before)) if (!covers(after, id)) rows.addCount(COVERAGE + id, -1);
-    for (const id of listIds(after)) if (!covers(before, id)) rows.addCount(COVERAGE + id, 1);
-    rows.update(encodeText(key), before, after, claimant && this.#active.unique);
-    for (const { index } of draft.claims.slice(claimCount)) {
-      claimant!.dependsOnOthers = true;
-      claimant!.demand(() => this.#assertBuilt(index));
+    const { name: machine } = this.#store.machine.active;
+    const report = (thrown: unknown): void => {
+      const message = `${JSON.stringify(key)} blocks the next release: ${getErrorMessageWithoutCode(thrown)}`;
+      effects.addEffects([{ kind: 'entity-failed', index, machine, key, code: 'Internal', message }]);
+    };
+    try {
+      return runIndexMethods(wake(), this.staged, this.#core, report);
+    } catch (thrown) {
+      rethrowFault();
+      report(thrown);
+      return this.staged.map(({ id }) => ({ index: id, key: FAILED, value: '' }));
     }
   }
 
-  /** Like {@link update}, outside of a transaction. */
+  /** Adds new entries of an entity to a transaction, and claims their unique keys. */
+  update(changes: RowChanges, key: string, before: Entries, after: Entries): void {
+    if (before === after || before.length + after.length === 0) return;
+    const rows = new IndexRows(changes.getDraft(this.#store));
+    for (const id of listIds(before)) if (!covers(after, id)) rows.addCount(COVERAGE + id, -1);
+    for (const id of listIds(after)) if (!covers(before, id)) rows.addCount(COVERAGE + id, 1);
+    rows.update(encodeText(key), before, after, this.#active.unique);
+  }
+
+  /** Like {@link update}, outside of a transaction. Accepts duplicates. */
   store(key: string, before: Entries, after: Entries): void {
     const changes = new RowChanges();
     this.update(changes, key, before, after);
@@ -170,13 +145,12 @@ export class MachineIndexes {
 
   /**
    * @param changes The changes of a running transaction, which the results must include.
-   * @throws DecoraftError `Unavailable` until the index is built.
+   * @throws DecoraftError `Unavailable` if only a release that is not active yet has the index.
    */
   open(name: string, where: string, changes = new RowChanges()): OpenIndex {
     const index = this.#active.all.find((each) => each.name === name);
     if (!index)
-      throw createBuildingError(`the index ${where} is built when the group has upgraded to its release`);
-    this.#assertBuilt(index);
+      throw createBuildingError(`the index ${where} exists when the group has switched to its release`);
     return new OpenIndex(changes.getDraft(this.#store), index, this.#table);
   }
 
@@ -188,33 +162,6 @@ export class MachineIndexes {
     const { id = '' } = this.#active.all.find((each) => each.name === name) ?? {};
     const children = ownership.children.filter((child) => hasSlot(child, getSlot(partition)));
     return { id, items: [], end: null, isIncomplete: false, children, ...(range.count && { count: 0 }) };
-  }
-
-  #assertBuilt({ id, place }: Index): void {
-    const pending = this.#countPending(id);
-    if (pending === 0) return;
-    const percent = Math.floor(100 * (1 - pending / this.#entityCount));
-    throw createBuildingError(`the index ${place} is being built (${percent} %)`);
-  }
-
-  getStatus(maxFailed: number): readonly IndexStatus[] {
-    const { name: machine } = this.#store.machine;
-    return this.#active.all.map(({ id, name }) => ({
-      machine,
-      index: name,
-      pending: this.#countPending(id),
-      failed: this.#rows.listFailed(id, maxFailed).map(decodeText),
-      duplicates: this.#rows.listDuplicates(id, maxFailed).map((holders) => holders.map(decodeText)),
-    }));
-  }
-
-  get #entityCount(): number {
-    return this.#core.machines.getInstances(this.#store.id).keys!.count;
-  }
-
-  /** No live query depends on this number, because each new entity changes its row. */
-  #countPending(id: string): number {
-    return this.#entityCount - decodeCount(this.#store.rows.find(COVERAGE + id)?.value);
   }
 }
 

@@ -37,7 +37,7 @@ export function runIndexMethods(
   entity: RegisteredMachine,
   indexes: readonly EntityIndex[],
   core: ReplicaContext,
-  onFailure: (index: EntityIndex, error: DecoraftError) => void,
+  onFailure: (error: DecoraftError) => void,
 ): Entries {
   const [first] = indexes;
   if (!first) return NO_ENTRIES;
@@ -65,7 +65,7 @@ export function runIndexMethods(
     reportBug(entity, first.name, cause);
     const problem = getErrorMessageWithoutCode(cause instanceof WriteRefused ? cause.cause : cause);
     const message = `${where} has failed: ${problem}`;
-    onFailure(first, new DecoraftError('CommandRejected', message, { cause, data: { message } }));
+    onFailure(new DecoraftError('CommandRejected', message, { cause, data: { message } }));
     return [{ index: first.id, key: FAILED, value: '' }];
   }
 }

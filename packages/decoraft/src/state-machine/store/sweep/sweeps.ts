@@ -1,9 +1,11 @@
 /**
  * # The sweep
  *
- * After a release, stored data may need a migration, or entries in a new index. The *sweep* of a machine visits its
- * instances in the order of their keys. For each, it first rewrites the rows of the tables, and then migrates the record
- * of the entity. Until then, old data is migrated whenever it is read, and a new index refuses reads.
+ * After a switch, stored data may need a migration, or have entries of removed indexes. The *sweep* of a machine visits
+ * its instances in the order of their keys. For each, it first rewrites the rows of the tables, and then migrates the
+ * record of the entity. No call waits for that: old data is migrated whenever it is read.
+ *
+ * Before a switch, the same kind of pass builds new indexes: see `builds.ts`. The sweep of that machine rests meanwhile.
  *
  * A sweep runs in *rounds* of limited size. Each round is part of applying a log entry, so all replicas do the same work
  * at the same index.
@@ -13,28 +15,22 @@ import { isTableIndexPart, type MachineId } from '../../../protocol/index.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { Section } from '../../replica/common/sections.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import type { EntityStore } from '../entities/entity-store.js';
-import type { TableStores } from '../tables/table-stores.js';
+import type { IndexBuilds } from './builds.js';
+import { type Pass, runRound, type SweptGroup } from './round.js';
 
-interface Sweep {
+interface Sweep extends Pass {
   /** Identifies the version and the indexes of the entities. A release that keeps them does not restart the sweep. */
   readonly goal: string;
   /** Whether rows of tables may need a rewrite. */
   readonly hasRows: boolean;
   /** Whether entities that could not wake wait for another try. */
   readonly isRetry: boolean;
-  /** Whether an entity needs another visit. The sweep passes it first, because it may wait for the index of a later one. */
+  /** Whether an entity needs another visit. The sweep continues with the later ones first. */
   mustRepeat: boolean;
-  /** The key of the last entity that was visited; empty at the start. */
-  after: string;
-  /** The log time of the next round. */
-  dueMs: number;
 }
 
-interface Core extends ReplicaContext {
-  readonly entities: { readonly stores: ReadonlyMap<MachineId, EntityStore> };
-  readonly tables: TableStores;
+interface Core extends SweptGroup {
+  readonly builds: IndexBuilds;
 }
 
 export class Sweeps {
@@ -60,18 +56,14 @@ export class Sweeps {
 
   get nextDueMs(): number {
     let nextDueMs = Infinity;
-    for (const { dueMs } of this.running.values()) nextDueMs = Math.min(nextDueMs, dueMs);
+    for (const [machine, { dueMs }] of this.running)
+      if (!this.#core.builds.has(machine)) nextDueMs = Math.min(nextDueMs, dueMs);
     return nextDueMs;
   }
 
-  /** Whether rows of a machine's tables, or of any tables, may still need a migration or new index entries. */
-  hasRows(machine?: MachineId): boolean {
-    return [...this.running].some(([id, { hasRows }]) => hasRows && id === (machine ?? id));
-  }
-
-  /** Whether the sweep has yet to migrate or index some rows of an instance. */
-  isRewriting(machine: MachineId, key: string | undefined): boolean {
-    return this.hasRows(machine) && this.#core.tables.needsRewrite(machine, key);
+  /** Whether rows of a machine's tables may still need a rewrite. */
+  hasRows(machine: MachineId): boolean {
+    return this.running.get(machine)?.hasRows === true;
   }
 
   /** Called when the group has activated other code of a machine. */
@@ -87,13 +79,13 @@ export class Sweeps {
   }
 
   /** Starts a sweep if the data of a machine needs one. A sweep in progress starts again if it has new work. */
-  maybeBegin(machine: MachineId, { hasRows = false, isRetry = false }): void {
+  maybeBegin(machine: MachineId, { hasRows = false, isRetry = false, followsBuild = false }): void {
     const { entities, tables } = this.#core;
     const records = entities.stores.get(machine);
     const earlier = this.running.get(machine);
     const goal = records ? `${records.version}/${records.indexer.id}` : '';
     const hasNewRows = hasRows && Boolean(tables.findStore(machine)?.summary.tablesByVersion.size);
-    if (goal === earlier?.goal && !hasNewRows && !isRetry) return;
+    if (goal === earlier?.goal && !hasNewRows && !isRetry && !followsBuild) return;
     const sweep = {
       goal,
       hasRows: hasNewRows || earlier?.hasRows === true,
@@ -109,33 +101,21 @@ export class Sweeps {
   /** Runs one round of each sweep that is due. */
   *runDue(): PausableWork {
     for (const [machine, sweep] of this.running)
-      if (sweep.dueMs <= this.#core.time) yield* this.#runRound(machine, sweep);
+      if (sweep.dueMs <= this.#core.time && !this.#core.builds.has(machine))
+        yield* this.#runRound(machine, sweep);
   }
 
   *#runRound(machine: MachineId, sweep: Sweep): PausableWork {
-    const { calls, entities, semantics, tables, time } = this.#core;
-    const { fast, instanceCost, slow } = semantics.sweeps;
-    const records = entities.stores.get(machine);
-    const pace = sweep.hasRows || sweep.isRetry || records?.indexer.isBuilding ? fast : slow;
-    const maxKeys = Math.ceil(pace.budget / instanceCost);
-    const keys = records?.listStored(sweep.after, maxKeys) ?? [undefined];
-    const { verdictCount } = calls;
-    let budget: number = pace.budget;
-    const mustPause = (): boolean => budget <= 0 || calls.verdictCount > verdictCount;
-    sweep.dueMs = time + pace.intervalMs;
-    for (const key of keys) {
-      if (mustPause()) return;
-      if (!records?.discardIfMoved(key!)) {
-        if (sweep.hasRows) budget -= yield* calls.step(() => tables.rewrite(machine, key, budget));
-        // The instance may have further rows, so the next round visits it again.
-        if (mustPause()) return;
-        if (records && !(yield* records.migrate(key!))) sweep.mustRepeat = true;
-      }
-      budget -= instanceCost;
-      sweep.after = key ?? '';
-      yield;
-    }
-    if (keys.length === maxKeys) return;
+    const { semantics, tables } = this.#core;
+    const { fast, slow } = semantics.sweeps;
+    const hasEnded = yield* runRound(this.#core, machine, sweep, {
+      pace: sweep.hasRows || sweep.isRetry ? fast : slow,
+      visitRows: sweep.hasRows ? (key, budget) => tables.rewrite(machine, key, budget) : undefined,
+      *visitEntity(store, key) {
+        if (!(yield* store.migrate(key))) sweep.mustRepeat = true;
+      },
+    });
+    if (!hasEnded) return;
     if (sweep.mustRepeat)
       this.running.set(machine, { ...sweep, hasRows: false, isRetry: true, mustRepeat: false, after: '' });
     else this.running.delete(machine);

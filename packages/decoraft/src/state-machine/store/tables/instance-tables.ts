@@ -1,21 +1,18 @@
-import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
+import { carryFields } from '../../../protocol/index.js';
 import { decodeState } from '../../fields/decoder.js';
-import { getConstraints, getTable, initialRows } from '../../fields/table-fields.js';
-import type { OpenTables, Writer } from '../../replica/execution/open-tables.js';
+import { getTable, initialRows } from '../../fields/table-fields.js';
+import type { OpenTables } from '../../replica/execution/open-tables.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { listConversions, type MigrationStep } from '../../replica/machines/row-migration.js';
 import type { Directory, TableHead } from '../directory.js';
-import { createIndexId, type IndexSet, toIndexSet } from '../indexes/index-rows.js';
 import { toTablePrefix } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { type DirectoryChange, type Draft, RowChanges } from '../row-changes.js';
-import { type RewriteOptions, rewriteRows } from './rewrite.js';
+import { addStagedEntries, type RewriteOptions, rewriteRows } from './rewrite.js';
 import { decodeStoredRow } from './row-content.js';
 import { OpenTable } from './table-methods.js';
 import { TableRows } from './table-rows.js';
-
-/** The indexes of each table, by the `RegisteredMachine.tables` that all instances of a class share. */
-const indexesByClass = new WeakMap<readonly string[], ReadonlyMap<string, IndexSet>>();
+import { getStagedTables, getTableIndexes } from './table-indexes.js';
 
 /**
  * The tables of one instance during one call. A call that uses no table reads nothing.
@@ -27,20 +24,19 @@ export class InstanceTables implements OpenTables {
   readonly store: MachineStore;
   readonly machine: RegisteredMachine;
   readonly changes: RowChanges;
-  /** Without it, the tables refuse writes. */
-  readonly writer: Writer | undefined;
+  readonly isWritable: boolean;
   /** The tables that the call has used, in the order of `machine.tables`. */
   readonly #tables: OpenTable[] = [];
   #change: DirectoryChange | undefined;
   #bytesBefore = 0;
 
-  /** @param changes Must not have other tables of this instance. */
-  constructor(store: MachineStore, machine: RegisteredMachine, writer?: Writer, changes = new RowChanges()) {
+  /** @param changes Must not have other tables of this instance. Without them, the user's code cannot write. */
+  constructor(store: MachineStore, machine: RegisteredMachine, changes?: RowChanges) {
     this.store = store;
     this.machine = machine;
-    this.writer = writer;
-    this.changes = changes;
-    if (writer && initialRows.has(machine.instance)) this.open();
+    this.isWritable = changes !== undefined;
+    this.changes = changes ?? new RowChanges();
+    if (changes && initialRows.has(machine.instance)) this.open();
   }
 
   get draft(): Draft {
@@ -122,14 +118,13 @@ export class InstanceTables implements OpenTables {
     return used;
   }
 
-  getIndexes(table: string): IndexSet {
-    const { machine } = this;
-    let byTable = indexesByClass.get(machine.tables);
-    if (!byTable) {
-      byTable = new Map(machine.tables.map((name) => [name, listIndexes(machine, name)]));
-      indexesByClass.set(machine.tables, byTable);
-    }
-    return byTable.get(table)!;
+  /** Like {@link rewrite}, for the build of staged indexes. */
+  addStagedEntries(budget: number): number {
+    let used = 0;
+    for (const name of getStagedTables(this.store).keys())
+      used += addStagedEntries(new TableRows(this, name), budget - used);
+    this.changes.commit();
+    return used;
   }
 
   /** Returns `undefined` while the table is empty. */
@@ -137,11 +132,10 @@ export class InstanceTables implements OpenTables {
     return this.directory.heads.find(({ name }) => name === table);
   }
 
-  /** Creates the head of a table that receives its first row. Without older rows, all its indexes are built. */
+  /** Creates the head of a table that receives its first row. */
   addHead(name: string): TableHead {
     const { heads, nextGeneration: generation, owner } = this.directory;
     const { version } = this.machine;
-    const indexes = this.getIndexes(name);
     const head: TableHead = {
       name,
       generation,
@@ -150,8 +144,8 @@ export class InstanceTables implements OpenTables {
       bytes: 0,
       lastKey: '',
       version,
-      declaredIndexes: indexes.id,
-      builtIndexes: indexes.all.map(({ id }) => id),
+      declaredIndexes: this.#identifyIndexes(name),
+      isBlocked: false,
       rewriteAfter: undefined,
       failedBehaviour: 0,
     };
@@ -183,12 +177,18 @@ export class InstanceTables implements OpenTables {
 
   /** Drops and renames tables as the releases since `stored` have declared, and starts their rewrites. Reads no row. */
   #adaptToCode(stored: Directory): void {
-    const { tables, version } = this.machine;
+    const { version } = this.machine;
     const migrations = this.store.getMigrationsSince(stored.version);
     for (const migration of migrations) this.#dropAndRename(migration);
     if (stored.version !== version) this.open().after = { ...this.directory, version };
-    for (const head of this.directory.heads)
-      if (tables.includes(head.name)) this.#adaptHead(head, migrations);
+    for (const head of this.directory.heads) this.#adaptHead(head, migrations);
+  }
+
+  /** See `TableHead.declaredIndexes`. */
+  #identifyIndexes(table: string): string {
+    const { id } = getTableIndexes(this.machine, table);
+    const staged = getStagedTables(this.store).get(table);
+    return staged ? `${id} ${staged.machine.table.behaviour}` : id;
   }
 
   #dropAndRename(migration: MigrationStep): void {
@@ -202,30 +202,13 @@ export class InstanceTables implements OpenTables {
   #adaptHead(head: TableHead, newMigrations: readonly MigrationStep[]): void {
     const { machine, store } = this;
     const { failedBehaviour, name, version } = head;
-    const { all, id: declaredIndexes } = this.getIndexes(name);
+    const declaredIndexes = this.#identifyIndexes(name);
     const haveValuesChanged = listConversions(newMigrations, name).length > 0;
     const mayRepairFailure = failedBehaviour !== 0 && failedBehaviour !== store.behaviour;
-    if (declaredIndexes !== head.declaredIndexes || haveValuesChanged || mayRepairFailure) {
-      const kept = head.builtIndexes.filter((built) => all.some(({ id }) => id === built));
-      // A migrated value may have another key in any index, so a migration of the values invalidates all indexes.
-      const builtIndexes = haveValuesChanged ? [] : kept;
-      this.setHead({ ...head, builtIndexes, declaredIndexes, rewriteAfter: '', failedBehaviour: 0 });
-    }
+    if (declaredIndexes !== head.declaredIndexes || haveValuesChanged || mayRepairFailure)
+      this.setHead({ ...head, declaredIndexes, isBlocked: false, rewriteAfter: '', failedBehaviour: 0 });
     // If no migration converts these rows, they already fit the active version, and need no earlier release.
     if (version !== machine.version && listConversions(store.getMigrationsSince(version), name).length === 0)
       this.setHead({ ...this.findHead(name)!, version: machine.version });
   }
-}
-
-function listIndexes(machine: RegisteredMachine, table: string): IndexSet {
-  const { indexes } = getTable(machine.instance, table);
-  const names = Object.keys(indexes).toSorted();
-  return toIndexSet(
-    names.map((name) => {
-      const { countPrefix, unique = false } = getConstraints(indexes[name]!);
-      const hash = machine.table.code?.fingerprint[toTableIndexPart(table, name)] ?? '';
-      const id = createIndexId(`${name} ${hash}`, { countPrefix, isUnique: unique });
-      return { id, name, place: `${machine.name}.${table}.index('${name}')` };
-    }),
-  );
 }

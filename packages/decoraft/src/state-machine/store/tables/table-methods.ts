@@ -8,9 +8,7 @@ import {
 import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { encodeRow } from '../../fields/table-fields.js';
-import type { Index } from '../indexes/index-rows.js';
 import { type DecodedRow, type IndexedRow, RowOrder } from './ranges.js';
-import { rewriteRows } from './rewrite.js';
 import { readContent } from './row-content.js';
 import type { TableRows } from './table-rows.js';
 
@@ -49,10 +47,8 @@ export class OpenTable implements AnyTable {
     const rows = this.#rows;
     const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place);
     const stored = rows.toStoredRow(row);
-    const { unique } = rows.indexes;
     this.#admitWrite(stored.weight);
-    for (const index of unique) if (row.indexKeys[index.name]!.length > 0) this.#demandBuilt(index);
-    rows.put(row.key, stored, unique);
+    rows.put(row.key, stored, rows.indexes.unique);
   }
 
   delete(key: OrderedKey): boolean {
@@ -83,15 +79,7 @@ export class OpenTable implements AnyTable {
       const message = `${place}.index('${name}') does not exist; add it to the indexes of the table`;
       throw new DecoraftError('InvalidArgument', message);
     }
-    this.#demandBuilt(index);
     return new RowOrder<IndexedRow>(this.#rows, index);
-  }
-
-  /** Through `demand`, a timer or message waits for the index instead of failing. */
-  #demandBuilt(index: Index): void {
-    const { writer } = this.#rows.tables;
-    if (writer) writer.demand(() => this.#assertBuilt(index));
-    else this.#assertBuilt(index);
   }
 
   #encodeKey(key: OrderedKey): RowKey {
@@ -100,9 +88,9 @@ export class OpenTable implements AnyTable {
 
   #admitWrite(bytes: number): void {
     const { place, tables } = this.#rows;
-    const { changes, writer } = tables;
+    const { changes, isWritable } = tables;
     const { maxWrites, maxWrittenBytes } = tables.store.rules;
-    if (!writer)
+    if (!isWritable)
       throw new DecoraftError('InvalidArgument', `only a command may change the table ${place}; use a @cmd`);
     if (changes.writeCount === maxWrites || changes.writtenBytes + bytes > maxWrittenBytes) {
       const problem = `a command may write ${maxWrites} rows and ${maxWrittenBytes} bytes`;
@@ -111,22 +99,5 @@ export class OpenTable implements AnyTable {
     }
     changes.writeCount += 1;
     changes.writtenBytes += bytes;
-  }
-
-  /**
-   * Throws unless an index contains all rows. If the table is small, this builds the index in the draft, so that the
-   * call need not wait for the sweep.
-   */
-  #assertBuilt({ id, place }: Index): void {
-    const rows = this.#rows;
-    if (!rows.head || rows.head.builtIndexes.includes(id)) return;
-    const { budget } = rows.draft.store.core.semantics.sweeps.fast;
-    // Reading `size` also makes a live query depend on the directory, so it runs again when the index is built.
-    if (this.size < budget) rewriteRows(rows, budget);
-    if (rows.head.builtIndexes.includes(id)) return;
-    if (rows.head.failedBehaviour === 0)
-      throw new DecoraftError('Unavailable', `${place} is being built; retry later`);
-    const remedy = 'find its error in the log of the leader, and deploy a release that accepts it';
-    throw new DecoraftError('Internal', `${place} cannot be built, because a row has failed; ${remedy}`);
   }
 }

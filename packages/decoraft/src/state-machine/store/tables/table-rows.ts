@@ -1,15 +1,22 @@
-import type { RowKey, RowRange } from '../../../base/index.js';
-import type { MachineRow } from '../../../rows/index.js';
+import { getErrorMessageWithoutCode, rethrowFault, type RowKey, type RowRange } from '../../../base/index.js';
+import { decodeKey, type MachineRow } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
-import { type EncodedRow, getTable } from '../../fields/table-fields.js';
-import { NO_ENTRIES, type StoredEntry, weighEntries } from '../../replica/common/stored-entries.js';
+import { type EncodedRow, encodeRow, getTable } from '../../fields/table-fields.js';
+import {
+  type Entries,
+  NO_ENTRIES,
+  type StoredEntry,
+  weighEntries,
+} from '../../replica/common/stored-entries.js';
 import { listConversions } from '../../replica/machines/row-migration.js';
 import type { TableHead } from '../directory.js';
-import { type Index, IndexRows, type IndexSet } from '../indexes/index-rows.js';
+import { FAILED, type Index, IndexRows, type IndexSet, selectEntries } from '../indexes/index-rows.js';
 import { VALUES } from '../keys.js';
 import type { Draft } from '../row-changes.js';
 import type { InstanceTables } from './instance-tables.js';
 import { decodeStoredRow, encodeStoredRow, type RowContent, type StoredRow } from './row-content.js';
+import { getStagedTables, getTableIndexes, type StagedTable } from './table-indexes.js';
+import { decodeState } from '../../fields/decoder.js';
 
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */
 const OVERHEAD_BYTES = 32;
@@ -28,6 +35,7 @@ export class TableRows {
   /** Names the table in errors. */
   readonly place: string;
   readonly indexes: IndexSet;
+  readonly #staged: StagedTable | undefined;
 
   constructor(tables: InstanceTables, name: string) {
     this.tables = tables;
@@ -35,7 +43,8 @@ export class TableRows {
     this.name = name;
     this.field = getTable(tables.machine.instance, name);
     this.place = `${tables.machine.name}.${name}`;
-    this.indexes = tables.getIndexes(name);
+    this.indexes = getTableIndexes(tables.machine, name);
+    this.#staged = getStagedTables(tables.store).get(name);
   }
 
   /** `undefined` while the table is empty. */
@@ -85,9 +94,7 @@ export class TableRows {
   /** Names the entries of a new row, and estimates the bytes that the row and those take in the store. */
   toStoredRow({ indexKeys, key, value }: EncodedRow): StoredRow {
     const { directory, machine } = this.tables;
-    const entries: StoredEntry[] = [];
-    for (const { id, name } of this.indexes.all)
-      for (const indexKey of indexKeys[name]!) entries.push({ index: id, key: indexKey, value: '' });
+    const entries = toEntries(this.indexes.all, indexKeys);
     const keyBytes = OVERHEAD_BYTES + directory.owner.length + key.length;
     return {
       version: machine.version,
@@ -104,20 +111,22 @@ export class TableRows {
   }
 
   /**
-   * Changes a row together with its index entries and the head.
+   * Changes a row together with its index entries and the head. Adds the entries of staged indexes.
    *
    * @param current The result of {@link find} for this key.
-   * @param after `undefined` deletes the row.
+   * @param row `undefined` deletes the row.
    * @param unique See `IndexRows.update`.
    */
   replace(
     key: RowKey,
     current: MachineRow | undefined,
-    after: StoredRow | undefined,
+    row: StoredRow | undefined,
     unique?: readonly Index[],
   ): void {
     const { draft, name, tables } = this;
     const head = this.head ?? tables.addHead(name);
+    const staged = this.#staged;
+    const after = row && staged ? this.#addStagedEntries(key, row, staged) : row;
     const stored = current?.value;
     const before = stored && decodeStoredRow(stored);
     draft.replace(head.prefix + VALUES + key, stored, after && encodeStoredRow(after));
@@ -126,7 +135,46 @@ export class TableRows {
     const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
     const bytes = head.bytes + (after?.weight ?? 0) - (before?.weight ?? 0);
     const lastKey = key > head.lastKey ? key : head.lastKey;
-    if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes, lastKey });
+    const isBlocked = staged?.indexes.some((index) => this.indexRows.isBlocked(index)) ?? false;
+    if (bytes !== head.bytes || isBlocked !== head.isBlocked)
+      tables.setHead({ ...head, size, bytes, lastKey, isBlocked });
     if (size === 0) tables.removeHead(name);
   }
+
+  #addStagedEntries(key: RowKey, row: StoredRow, staged: StagedTable): StoredRow {
+    const active = selectEntries(row.entries, this.indexes);
+    return { ...row, entries: [...active, ...this.#readStagedEntries(key, row, staged)] };
+  }
+
+  /** An error blocks the switch. It must not fail a command of the active release. */
+  #readStagedEntries(
+    key: RowKey,
+    row: StoredRow,
+    { indexes, machine: { runnable }, name }: StagedTable,
+  ): Entries {
+    const { machine, store } = this.tables;
+    const migrations = store.getMigrationsSince(Math.max(row.version, this.head!.version), runnable);
+    try {
+      let value = decodeState(row.value);
+      for (const convert of listConversions(migrations, name)) value = convert(value, decodeKey(key, 0)[0]);
+      return toEntries(
+        indexes,
+        encodeRow(getTable(runnable.instance, name), key, value, this.place).indexKeys,
+      );
+    } catch (thrown) {
+      rethrowFault(thrown);
+      const message = `${name}.get(${formatRowKey(key)}) blocks the next release: ${getErrorMessageWithoutCode(thrown)}`;
+      this.draft.stagedFailure ??= { machine, message };
+      return indexes.map(({ id }) => ({ index: id, key: FAILED, value: '' }));
+    }
+  }
 }
+
+function toEntries(indexes: readonly Index[], indexKeys: EncodedRow['indexKeys']): Entries {
+  const entries: StoredEntry[] = [];
+  for (const { id, name } of indexes)
+    for (const key of indexKeys[name]!) entries.push({ index: id, key, value: '' });
+  return entries;
+}
+
+export const formatRowKey = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);

@@ -11,7 +11,7 @@
  * **A call** writes to the `RowChanges` of its transaction, and reads the stored rows through them.
  *
  * **Background work** does what would take too long for one command. `clear()` and `destroy()` only remove heads. The
- * rows that they leave behind are *garbage*, which later entries delete in rounds. After a release, the sweep *rewrites*
+ * rows that they leave behind are *garbage*, which later entries delete in rounds. For a release, the sweep *rewrites*
  * the rows that need a migration or entries in a new index: see `../sweep/`.
  *
  * Read the files in this order:
@@ -26,7 +26,6 @@
 import { ByteReader, ByteWriter } from '../../../base/index.js';
 import { type MachineId, readMany } from '../../../protocol/index.js';
 import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
-import type { Writer } from '../../replica/execution/open-tables.js';
 import { CallFailed } from '../../replica/execution/user-calls.js';
 import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -97,9 +96,9 @@ export class TableStores {
   }
 
   /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
-  open(machine: RegisteredMachine, writer?: Writer, changes?: RowChanges): InstanceTables | undefined {
+  open(machine: RegisteredMachine, changes?: RowChanges): InstanceTables | undefined {
     if (machine.tables.length === 0) return undefined;
-    return new InstanceTables(this.getStore(machine.id), machine, writer, changes);
+    return new InstanceTables(this.getStore(machine.id), machine, changes);
   }
 
   /** If the `migrate()` of an instance has turned a Map into a table, stores its rows. */
@@ -120,9 +119,15 @@ export class TableStores {
       store.replaceDirectory(key, before, { ...before, hasGarbage: true, heads: [] });
   }
 
-  needsRewrite(machine: MachineId, key: string | undefined): boolean {
-    const store = this.getStore(machine);
-    return new InstanceTables(store, { ...store.machine.active, key }).needsRewrite;
+  /** Like {@link rewrite}, for `InstanceTables.addStagedEntries`. @throws CallFailed */
+  addStagedEntries(id: MachineId, key: string | undefined, budget: number): number {
+    const store = this.getStore(id);
+    if (store.directories.get(key).heads.length === 0) return 0;
+    const machine = { ...store.machine.active, key };
+    const call = { machine, method: `a new index of ${machine.name}`, key };
+    return this.#core.calls.runLogged(call, () =>
+      new InstanceTables(store, machine).addStagedEntries(budget),
+    );
   }
 
   /** Runs `InstanceTables.rewrite` as a call of the log. Wakes no entity. */
@@ -170,13 +175,13 @@ export class TableStores {
     for (const store of this.#stores) store.directories.clear();
   }
 
-  /** Returns a line for operators about each machine with rows that the active code cannot migrate or index. */
+  /** Returns a line for operators about each machine with rows that the active code cannot migrate. */
   describeFailed(): readonly string[] {
     return this.#stores
       .filter(({ summary }) => summary.failedTables > 0)
       .map(
         ({ machine }) =>
-          `tables of ${machine.name} have rows that cannot be migrated or indexed; the log has their errors, and the next release tries again`,
+          `tables of ${machine.name} have rows that cannot be migrated; the log has their errors, and the next release tries again`,
       );
   }
 

@@ -1,0 +1,167 @@
+/**
+ * # Building indexes
+ *
+ * Suppose that a staged release adds `@index({ unique: true }) byEmail()` to 50,000 users, while they keep writing.
+ *
+ * 1. One pass visits each user. It wakes a copy with the staged class, and adds the entries of that copy to the record.
+ *    The stored fields stay as they are, so cancelling the release loses nothing.
+ * 2. A command only computes the entries of active indexes. If the pass has already visited its entity, the next round
+ *    visits that entity again. A row of a table receives its staged entries whenever it is written.
+ * 3. If two users share an address, or the code throws for one, the build is *blocked*. A command that corrects such a
+ *    user is a change like any other, so the build then ends by itself.
+ */
+import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { compareKeys, type IndexBuild, type MachineId } from '../../../protocol/index.js';
+import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Section } from '../../replica/common/sections.js';
+import type { Index } from '../indexes/index-rows.js';
+import { getStagedTables } from '../tables/table-indexes.js';
+import { describeEntityProblems, describeTableProblems, listBlockedOwners } from './problems.js';
+import { type Pass, runRound, type SweptGroup } from './round.js';
+
+interface Build<Keys = Set<string>> extends Pass {
+  /** Whether tables have staged indexes. */
+  readonly hasRows: boolean;
+  hasPassEnded: boolean;
+  /** The number of entities that the pass has visited. */
+  visited: number;
+  /** The entities that have changed since their visits. */
+  readonly changed: Keys;
+}
+
+/** One build for each machine to which a staged release adds indexes. Replicated, with their order. */
+export class IndexBuilds {
+  readonly section: Section = {
+    name: 'builds',
+    save: () => (this.#builds.size > 0 ? { head: encodeBuilds(this.#builds) } : undefined),
+    decode: (data) => {
+      const builds = new Map(data && decodeBuilds(data.head));
+      return () => (this.#builds = builds);
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly #core: SweptGroup;
+  #builds = new Map<MachineId, Build>();
+
+  constructor(core: SweptGroup) {
+    this.#core = core;
+  }
+
+  get nextDueMs(): number {
+    let nextDueMs = Infinity;
+    for (const build of this.#builds.values())
+      if (hasWork(build)) nextDueMs = Math.min(nextDueMs, build.dueMs);
+    return nextDueMs;
+  }
+
+  has(machine: MachineId): boolean {
+    return this.#builds.has(machine);
+  }
+
+  /** Starts a build if the staged class of a machine has new indexes. */
+  maybeBegin(machine: MachineId): void {
+    const hasRows = this.#listTableIndexes(machine).length > 0;
+    if (!hasRows && this.#listEntityIndexes(machine).length === 0) return;
+    this.#builds.set(machine, {
+      after: '',
+      dueMs: 0,
+      hasRows,
+      hasPassEnded: false,
+      visited: 0,
+      changed: new Set(),
+    });
+  }
+
+  /** Returns `undefined` if the machine had no build. */
+  end(machine: MachineId): Pick<Build, 'hasRows'> | undefined {
+    const build = this.#builds.get(machine);
+    this.#builds.delete(machine);
+    return build;
+  }
+
+  /** Must be called when the fields of an entity change, and when it is created or destroyed. */
+  noteChange(machine: MachineId, key: string): void {
+    const build = this.#builds.get(machine);
+    if (build && (build.hasPassEnded || compareKeys(key, build.after) <= 0)) build.changed.add(key);
+  }
+
+  /**
+   * Visits all changed entities, so that no rate of commands can outrun a build. Then runs a round, if one is due.
+   *
+   * @throws CallFailed If the staged code runs out of time, memory or stack.
+   */
+  *continue(machine: MachineId): PausableWork {
+    const { calls, entities, semantics, tables, time } = this.#core;
+    const build = this.#builds.get(machine);
+    if (!build) return;
+    const pace = semantics.sweeps.fast;
+    for (const key of build.changed) {
+      yield* calls.step(() => entities.stores.get(machine)!.addStagedEntries(key));
+      yield;
+    }
+    build.changed.clear();
+    if (build.hasPassEnded) build.dueMs = time + pace.intervalMs;
+    if (build.dueMs > time) return;
+    build.hasPassEnded = yield* runRound(this.#core, machine, build, {
+      pace,
+      visitRows: build.hasRows ? (key, budget) => tables.addStagedEntries(machine, key, budget) : undefined,
+      *visitEntity(store, key) {
+        yield* calls.step(() => store.addStagedEntries(key));
+        build.visited += 1;
+      },
+    });
+  }
+
+  /** Whether all staged indexes of a machine are complete and valid at this moment. */
+  isReady(machine: MachineId): boolean {
+    const build = this.#builds.get(machine);
+    if (!build) return true;
+    const store = this.#core.tables.getStore(machine);
+    if (hasWork(build) || (build.hasRows && listBlockedOwners(store, 1).length > 0)) return false;
+    return this.#listEntityIndexes(machine).every(
+      (index) => describeEntityProblems(store, index, 1).length === 0,
+    );
+  }
+
+  /** @param limit The most problems to list for each index. */
+  describe(machine: MachineId, limit: number): readonly IndexBuild[] {
+    const build = this.#builds.get(machine);
+    if (!build) return [];
+    const store = this.#core.tables.getStore(machine);
+    const count = this.#core.entities.stores.get(machine)?.status.count ?? 1;
+    const pending = build.hasPassEnded ? 0 : Math.max(1, count - build.visited);
+    const toBuild = ({ place }: Index, problems: readonly string[]) => ({ name: place, pending, problems });
+    return [
+      ...this.#listEntityIndexes(machine).map((index) =>
+        toBuild(index, describeEntityProblems(store, index, limit)),
+      ),
+      ...this.#listTableIndexes(machine).map((index) =>
+        toBuild(index, describeTableProblems(store, index, limit)),
+      ),
+    ];
+  }
+
+  #listTableIndexes(machine: MachineId): readonly Index[] {
+    const store = this.#core.tables.findStore(machine);
+    return store ? [...getStagedTables(store).values()].flatMap(({ indexes }) => indexes) : [];
+  }
+
+  #listEntityIndexes(machine: MachineId): readonly Index[] {
+    return this.#core.entities.stores.get(machine)?.indexer.staged ?? [];
+  }
+}
+
+const hasWork = ({ changed, hasPassEnded }: Build): boolean => !hasPassEnded || changed.size > 0;
+
+function encodeBuilds(builds: ReadonlyMap<MachineId, Build>): Uint8Array {
+  const saved = Array.from(builds, ([machine, build]) => [
+    machine,
+    { ...build, changed: [...build.changed] },
+  ]);
+  return new ByteWriter().text(JSON.stringify(saved)).finish();
+}
+
+function decodeBuilds(bytes: Uint8Array): readonly (readonly [MachineId, Build])[] {
+  const saved = JSON.parse(new ByteReader(bytes).text()) as [MachineId, Build<string[]>][];
+  return saved.map(([machine, build]) => [machine, { ...build, changed: new Set(build.changed) }]);
+}

@@ -1,0 +1,71 @@
+/** The indexes that the active class of a machine declares for its tables, and those that a staged release adds. */
+import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
+import { getConstraints, getTable } from '../../fields/table-fields.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { StagedMachine } from '../../replica/machines/staged-releases.js';
+import { createIndexId, type Index, type IndexSet, toIndexSet } from '../indexes/index-rows.js';
+import type { MachineStore } from '../machine-store.js';
+
+/** A table to which a staged release adds indexes. */
+export interface StagedTable {
+  readonly machine: StagedMachine;
+  /** The name of the field in that release. */
+  readonly name: string;
+  readonly indexes: readonly Index[];
+}
+
+/** By the names of the tables in the active release. */
+type StagedTables = ReadonlyMap<string, StagedTable>;
+
+const NO_INDEXES = toIndexSet([]);
+const NO_TABLES: StagedTables = new Map();
+
+/** By the `RegisteredMachine.tables` that all instances of a class share. */
+const indexesByClass = new WeakMap<readonly string[], ReadonlyMap<string, IndexSet>>();
+const stagedByMachine = new WeakMap<StagedMachine, StagedTables>();
+
+export function getTableIndexes(machine: RegisteredMachine, table: string): IndexSet {
+  let byTable = indexesByClass.get(machine.tables);
+  if (!byTable) {
+    byTable = new Map(machine.tables.map((name) => [name, listIndexes(machine, name)]));
+    indexesByClass.set(machine.tables, byTable);
+  }
+  return byTable.get(table) ?? NO_INDEXES;
+}
+
+export function getStagedTables(store: MachineStore): StagedTables {
+  const machine = store.core.machines.staged.of(store.id);
+  if (!machine) return NO_TABLES;
+  if (!stagedByMachine.has(machine)) stagedByMachine.set(machine, listStagedTables(store, machine));
+  return stagedByMachine.get(machine)!;
+}
+
+function listStagedTables(store: MachineStore, machine: StagedMachine): StagedTables {
+  const { runnable } = machine;
+  const { active } = store.machine;
+  // After a rollback, tables that the active class lacks still have their rows.
+  const ignored = store.core.machines.activations.of(store.id)?.activated.rollback?.ignoredFields ?? [];
+  let activeNames = Object.fromEntries([...active.tables, ...ignored].map((name) => [name, name]));
+  for (const step of store.machine.getMigrations(active.table, runnable))
+    activeNames = carryFields(activeNames, step);
+  const tables = new Map<string, StagedTable>();
+  for (const [name, activeName] of Object.entries(activeNames)) {
+    const existing = new Set(getTableIndexes(active, activeName).all.map(({ id }) => id));
+    const indexes = getTableIndexes(runnable, name).all.filter(({ id }) => !existing.has(id));
+    if (indexes.length > 0) tables.set(activeName, { machine, name, indexes });
+  }
+  return tables;
+}
+
+function listIndexes(machine: RegisteredMachine, table: string): IndexSet {
+  const { indexes } = getTable(machine.instance, table);
+  const names = Object.keys(indexes).toSorted();
+  return toIndexSet(
+    names.map((name) => {
+      const { countPrefix, unique = false } = getConstraints(indexes[name]!);
+      const hash = machine.table.code?.fingerprint[toTableIndexPart(table, name)] ?? '';
+      const id = createIndexId(`${name} ${hash}`, { countPrefix, isUnique: unique });
+      return { id, name, place: `${machine.name}.${table}.index('${name}')` };
+    }),
+  );
+}
