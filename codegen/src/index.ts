@@ -39,6 +39,7 @@ export { type KeptCode, parsePartPath, parseReleasePath } from './releases/folde
 export {
   freeze,
   keepDraft,
+  listUnbuiltIndexes,
   listUnreleased,
   prune,
   removeUnusedParts,

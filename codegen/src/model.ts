@@ -139,10 +139,10 @@ export interface MigrateModel extends HookModel {
   readonly from: number | undefined;
   /** The old fields that it reads; `undefined` if it passes the whole state on. */
   readonly reads: ReadonlySet<string> | undefined;
-  /** The fields that it returns; `undefined` unless it returns object literals that name them. */
+  /** The fields that it returns or assigns; `undefined` unless its own code names them all. */
   readonly writes: readonly string[] | undefined;
-  /** The tables that `migrateRows` converts. */
-  readonly tables: readonly string[];
+  /** The tables that `migrateRows` converts; `undefined` unless an object literal names them. */
+  readonly tables: readonly string[] | undefined;
   /** For each of the two: the absolute path of its file, and its offsets there. */
   readonly ranges: readonly { readonly path: string; readonly start: number; readonly end: number }[];
 }
@@ -151,8 +151,12 @@ export interface MigrateModel extends HookModel {
 export interface CodeModel {
   /** Without the migration, which also depends on the releases. */
   readonly fingerprint: Fingerprint;
-  /** The hash of `migrate()`, and the names of all properties that it uses. */
-  readonly migrate: { readonly hash: string; readonly names: ReadonlySet<string> };
+  /** The hash of `migrate()`, the names of all properties that it uses, and whether it may change any in place. */
+  readonly migrate: {
+    readonly hash: string;
+    readonly names: ReadonlySet<string>;
+    readonly mayChangeObjects: boolean;
+  };
   /** The fields that each index may read, by its part of the fingerprint. */
   readonly indexed: Readonly<Record<string, readonly string[]>>;
   /** A hash that also covers code without an effect on the state: queries, roles, schemas and dashboards. */

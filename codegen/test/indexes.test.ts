@@ -1,21 +1,27 @@
 import { expect, test } from 'vitest';
-import { writeFiles } from '../src/index.js';
+import { listUnbuiltIndexes, writeFiles } from '../src/index.js';
 import { release, run, Workspace } from './workspace.js';
 
 const createSource = (name: string, members: string): string => `
-import { cmd, index, StateMachine } from 'decoraft';
-type State1 = { points: number; label: string };
+import { cmd, index, StateMachine, table } from 'decoraft';
+type State1 = { points: number; label: string; tags: string[]; notes: string[] };
 type State2 = Partial<State1>;
+type Rows<From, To> = Record<string, (old: number) => number>;
 export class ${name} extends StateMachine {
   private points = 0;
   private label = '';
-  @index ranking() { return { key: this.rank() }; }
+  private tags: string[] = [];
+  private notes: string[] = [];
+  private games = table<string, number>({ indexes: { byScore: (score) => score } });
+  @index ranking() { return { key: this.rank(), value: this.tags }; }
   private rank() { return this.points; }
   @cmd add(): void { this.points += 1; }
   ${members}
 }`;
 
-const migrate = (result: string): string => `migrate(old: State1): State2 { return ${result}; }`;
+const migrate = (result: string, before = ''): string =>
+  `migrate(old: State1): State2 { ${before}; return ${result}; }`;
+const MIGRATE_ROWS = 'static readonly migrateRows: Rows<State1, State2> = { games: (old) => old * 2 };';
 
 /** An added member, or a replacement. */
 const EDITS: Readonly<Record<string, string | readonly [string, string]>> = {
@@ -23,10 +29,19 @@ const EDITS: Readonly<Record<string, string | readonly [string, string]>> = {
   KeptByAccess: ['@index', "@index({ access: 'owner' })"],
   KeptByOtherIndex: '@index byLabel() { return { key: this.label }; }',
   KeptByMigration: migrate('{ ...old, label: old.label.trim() }'),
+  KeptByOwnObject: migrate('{ notes }', 'const notes: string[] = []; notes.push(`${old.points}`)'),
+  KeptByRead: migrate('old.points > 0 ? { label: old.tags.map((tag) => tag.trim()).join() } : {}'),
+  KeptByReadingHelper: `${migrate('{ label: this.show(old) }')} show(state: State1) { return state.tags.join(); }`,
+  KeptByRows: MIGRATE_ROWS,
+  RebuiltByAssignment: migrate('{}', '(old.points as number)++'),
+  RebuiltByChangingHelper: `${migrate('{}', 'this.clear(old)')} clear(state: State1) { state.points = 0; }`,
   RebuiltByConstructor: 'constructor() { super(); this.points ||= 1; }',
+  RebuiltByCopy: migrate('{}', 'const copy = { ...old }; copy.tags.pop()'),
   RebuiltByHelper: ['return this.points', 'return -this.points'],
   RebuiltByMigration: migrate('{ points: 1 }'),
   RebuiltByOpaqueMigration: migrate('{ ...JSON.parse(old.label) }'),
+  RebuiltByOtherState: migrate('{ ...old }', 'old = JSON.parse(old.label)'),
+  RebuiltBySharedObject: migrate('{ label: old.notes.sort().join() }'),
 };
 
 test('an index is rebuilt only by a release that may change its entries', { tags: 'slow' }, () => {
@@ -48,6 +63,30 @@ test('an index is rebuilt only by a release that may change its entries', { tags
   expect(rebuilt.map(({ name }) => name)).toEqual(
     Object.keys(EDITS).filter((name) => name.startsWith('Rebuilt')),
   );
+});
+
+test('a migration builds its indexes once, and again after a repair', { tags: 'slow' }, () => {
+  const workspace = new Workspace({ 'package.json': '{}' });
+  const listBuilds = (source: string, repairsMigration = false): readonly string[] => {
+    workspace.write('score.machine.ts', source);
+    const result = run(workspace, { lockPath: workspace.path('decoraft.lock.json'), repairsMigration });
+    expect(result.problems).toEqual([]);
+    const names = listUnbuiltIndexes(result.application!);
+    writeFiles(result);
+    release(result);
+    return names;
+  };
+  const plain = createSource('Score', '');
+  const migrating = createSource('Score', migrate('{ points: 2 }') + MIGRATE_ROWS);
+  const both = ['Score.ranking', 'Score.games.byScore'];
+  expect(listBuilds(plain)).toEqual([]);
+  expect(listBuilds(migrating)).toEqual(both);
+  expect(listBuilds(migrating.replace('points: 2', 'points: 3'), true)).toEqual(both);
+  const renamed = plain
+    .replace('cmd,', 'cmd, field,')
+    .replace('private games', "@field({ was: 'games' }) private matches");
+  expect(listBuilds(renamed)).toEqual([]);
+  expect(listBuilds(renamed.replace('@index', '@index({ unique: true })'))).toEqual(['Score.ranking']);
 });
 
 test('an index only reads the state, and returns an entry', () => {

@@ -11,6 +11,7 @@ import { dirname, resolve } from 'pathe';
 import { type CurrentClasses, readCurrentClasses } from '../generate.js';
 import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult, normalizePaths } from '../project.js';
 import { findLosses, listSenders, type Senders } from '../releases/checks.js';
+import { listIndexBuilds } from '../releases/index-parts.js';
 import { listChanges } from '../releases/losses.js';
 import { type Build, findRelease, listSteps } from '../releases/plan.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
@@ -33,6 +34,8 @@ import { isSourceGone, readLockOnDisk } from './update.js';
 export interface Comparison extends Pick<GenerateResult, 'problems' | 'warnings'> {
   /** Sorted by severity, worst first. Empty if there are problems. */
   readonly changes: readonly Change[];
+  /** The indexes that a group builds before it switches to the current code, as in `User.byEmail`. */
+  readonly indexes: readonly string[];
   /** Number of classes in the sources. */
   readonly classCount: number;
 }
@@ -63,8 +66,12 @@ export function compareWith(
     patterns: patterns.length > 0 ? patterns : [...DEFAULT_PATTERNS, ...new Set(files)],
   });
   const { classes, problems, sources, warnings } = read;
-  const changes = problems.length > 0 ? [] : compareWithLock(lock, read, isSourceGone(lockPath, sources));
-  return { problems, warnings, changes, classCount: classes.length };
+  const isGone = isSourceGone(lockPath, sources);
+  const changes = problems.length > 0 ? [] : compareWithLock(lock, read, isGone);
+  const indexes = matchClasses(lock.classes, classes, isGone).flatMap(({ before, now }) =>
+    isLockedMachine(before) && isLockedMachine(now) ? listIndexBuilds(before, now) : [],
+  );
+  return { problems, warnings, changes, indexes, classCount: classes.length };
 }
 
 /**

@@ -57,7 +57,7 @@ export interface LockedMigration extends Migration {
   /** Hashes of `migrate()`, and of the types that its result must have. */
   readonly method?: string;
   readonly types?: string;
-  /** The fields that `migrate()` may change; `*` for all. Only recorded for a class with indexes. */
+  /** The fields and tables whose values `migrate()` or `migrateRows` may change, by their new names. */
   readonly touches?: readonly string[];
 }
 

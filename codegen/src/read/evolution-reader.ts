@@ -2,7 +2,9 @@ import { type ClassMemberTypes, type MethodDeclaration, Node, type PropertyDecla
 import type { EvolutionModel, MigrateModel } from '../model.js';
 import { type ClassChain, getMemberName } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
+import { listBranches } from './fingerprint/index-declarations.js';
 import type { Locate } from './positions.js';
+import { findAssignment, unwrap } from './purity/syntax.js';
 import { findMethod, readHook } from './state-reader.js';
 import { readProperties } from './table-reader.js';
 
@@ -61,6 +63,7 @@ function readMigrate(
   const nodes = [method ?? [], rows ?? []].flat();
   if (!nodes[0]) return undefined;
   const [from, other] = [nodes[0], nodes.at(-1)!].map(readVersion);
+  const tables = rows ? readProperties(rows.getInitializer()?.compilerNode) : new Map<string, ts.Node>();
   return {
     ...(method
       ? readHook(method, locate)
@@ -68,7 +71,7 @@ function readMigrate(
     from: from === other ? from : undefined,
     reads: method ? findReads(method) : new Set(),
     writes: method ? findWrites(method) : [],
-    tables: [...(readProperties(rows?.getInitializer()?.compilerNode)?.keys() ?? [])],
+    tables: tables && [...tables.keys()],
     ranges: nodes.map((node) => ({
       path: node.getSourceFile().getFilePath(),
       start: node.getStart(),
@@ -87,26 +90,40 @@ function readVersion(node: MethodDeclaration | PropertyDeclaration): number | un
 }
 
 function findWrites(method: MethodDeclaration): readonly string[] | undefined {
-  const old = method.getParameters()[0]?.getName();
-  const names = method
+  const returned = method
     .getDescendantsOfKind(ts.SyntaxKind.ReturnStatement)
     .filter(({ compilerNode }) => ts.findAncestor(compilerNode, ts.isFunctionLike) === method.compilerNode)
-    .flatMap(({ compilerNode: { expression } }) =>
-      expression && ts.isObjectLiteralExpression(expression) ? expression.properties : undefined,
-    )
-    .filter((property) => property?.getText() !== `...${old}`)
+    .flatMap(({ compilerNode: { expression } }) => (expression ? listBranches(expression) : []))
+    .flatMap((result) => (ts.isObjectLiteralExpression(result) ? result.properties : undefined));
+  const uses = listUses(method).flatMap((use) => use?.compilerNode.parent ?? []);
+  // A returned `...old` changes nothing, unless `old` may have another value by then.
+  const copies: readonly (ts.Node | undefined)[] = findReads(method)
+    ? uses.filter(ts.isSpreadAssignment)
+    : [];
+  // Any other copy passes on the objects of fields that the method never names.
+  if (copies.some((copy) => !returned.some((property) => property === copy))) return undefined;
+  const assigned = method
+    .forEachDescendantAsArray()
+    .flatMap(({ compilerNode }) => (findAssignment(compilerNode) ? unwrap(compilerNode) : []))
+    .filter(ts.isPropertyAccessExpression)
+    .filter((target) => uses.includes(target));
+  const names = [...returned, ...assigned]
+    .filter((property) => !copies.includes(property))
     .map((property) => (property?.name && 'text' in property.name ? property.name.text : undefined));
   return names.every((name) => name !== undefined) ? names : undefined;
 }
 
-function findReads(method: MethodDeclaration): ReadonlySet<string> | undefined {
+/** Returns the uses of the parameter, or else its pattern. */
+function listUses(method: MethodDeclaration): readonly (Node | undefined)[] {
   const old = method.getParameters()[0]?.getNameNode();
-  const uses = Node.isIdentifier(old)
-    ? method
-        .getDescendantsOfKind(ts.SyntaxKind.Identifier)
-        .filter((use) => use !== old && use.getText() === old.getText())
-    : [old];
-  const names = uses.flatMap((use) => {
+  if (!Node.isIdentifier(old)) return [old];
+  return method
+    .getDescendantsOfKind(ts.SyntaxKind.Identifier)
+    .filter((use) => use !== old && [old.getText(), 'arguments'].includes(use.getText()));
+}
+
+function findReads(method: MethodDeclaration): ReadonlySet<string> | undefined {
+  const names = listUses(method).flatMap((use) => {
     const parent = use?.getParent();
     if (Node.isPropertyAccessExpression(parent)) return parent.getName();
     if (Node.isSpreadAssignment(parent)) return [];

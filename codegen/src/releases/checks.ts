@@ -111,7 +111,7 @@ function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
   return losses.filter(
     ({ code, name, table }) =>
       table === 'whole' ||
-      (isCurrent && table && !build.model.evolution.migrate?.tables.includes(name.split('.')[0]!)) ||
+      (isCurrent && table && !build.model.evolution.migrate?.tables?.includes(name.split('.')[0]!)) ||
       (code === 'field-dropped' && !name.includes('.')) ||
       (isCurrent && !build.model.code.migrate.names.has(name.split('.').at(-1)!)),
   );

@@ -12,6 +12,7 @@ import { compileProgram, type ModuleCode } from '../modules/program.js';
 import { writeFiles } from '../write-files.js';
 import { writeDraft } from './drafts.js';
 import type { KeptCode, ReleaseFolder } from './folder.js';
+import { listIndexBuilds } from './index-parts.js';
 import { listChanges } from './losses.js';
 import { type Application, type Build, isBuiltIn } from './plan.js';
 import { retire } from './retired.js';
@@ -114,6 +115,16 @@ export function listUnreleased(application: Application): readonly string[] {
   const last = releases.filter(({ number }) => number === releases.at(-1)!.number);
   if (last.length === 0) return application.builds.map(({ name }) => `${name} is new`);
   return [...new Set(last.flatMap((release) => listChangesSince(release, application)))];
+}
+
+/** Names the indexes that a group with the last release builds before it switches to the current code. */
+export function listUnbuiltIndexes({ builds, folder }: Application): readonly string[] {
+  const names = builds.flatMap((build) =>
+    build.releases
+      .filter(({ release }) => release.number === folder.releases.at(-1)!.number)
+      .flatMap((before) => listIndexBuilds(before, build)),
+  );
+  return [...new Set(names)];
 }
 
 function listChangesSince(

@@ -1,5 +1,5 @@
 /** Reports migrations that contradict the releases of their class. */
-import { BUNDLE_PART, findChangedParts, INDEX_PART } from 'decoraft/internal/protocol';
+import { BUNDLE_PART, findChangedParts, INDEX_PART, isTableIndexPart } from 'decoraft/internal/protocol';
 import { relative } from 'pathe';
 import { ts } from 'ts-morph';
 import type { LockedMachine } from '../lock/lock.js';
@@ -141,7 +141,8 @@ function* checkUndo(build: Build, types: string): Iterable<Finding> {
   const earlier = releases.findLast((release) => release.version === version - 1);
   const hasItsCode = ({ code }: LockedMachine): boolean =>
     findChangedParts(earlier?.code.fingerprint, code.fingerprint).every(
-      (part) => part === 'migration' || part === BUNDLE_PART || part.startsWith(INDEX_PART),
+      (part) =>
+        part === 'migration' || part === BUNDLE_PART || part.startsWith(INDEX_PART) || isTableIndexPart(part),
     );
   const isUndone = earlier && hasItsCode(build) && !current.some(hasItsCode);
   const { by, dropped, renamed } = last.code.migrations?.at(-1) ?? {};

@@ -8,8 +8,9 @@ import {
   type LockedMigration,
   withOpaqueTypes,
 } from '../lock/lock.js';
-import { type CodeModel, isIndexMember, type NamedMachine } from '../model.js';
+import type { NamedMachine } from '../model.js';
 import type { ReleasedClass } from './folder.js';
+import { listTouched } from './index-parts.js';
 import { classifyTables, findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & {
@@ -46,7 +47,12 @@ export function planMigrations(
       repairsMigration && isOwn(at) && (each.method !== method.method || each.types !== method.types),
   );
   const kept = released.map((migration, at) => {
-    if (at === repaired) return { ...migration, ...method };
+    if (at === repaired) {
+      const older = releases.find(({ release }) => release.id === migration.from) ?? { ...last, fields: [] };
+      // The data that the failed method has converted stays.
+      const touches = new Set([...(migration.touches ?? []), ...listTouched(older, now.model)]);
+      return { ...migration, ...method, touches: [...touches].toSorted() };
+    }
     const isSameClass = isReleased && !step && isOwn(at);
     return migration.by === 'self' && !isSameClass ? { ...migration, by: id } : migration;
   });
@@ -79,40 +85,12 @@ export function findStep(
     ...(pairs.length > 0 && { renamed }),
     ...(dropped.length > 0 && { dropped }),
     ...(dropped.some((name) => tables.has(name)) && { dropsTable: true }),
-    ...(method && describeMethod(now)),
+    ...(method && { ...describeMethod(now), touches: listTouched(older, now.model) }),
   };
 }
 
 function describeMethod(now: CurrentMachine) {
-  const { code, evolution, members } = now.model;
-  const { reads, writes } = evolution.migrate ?? {};
-  // It may change the old values in place.
-  const touches = reads && writes ? [...new Set([...reads, ...writes])].toSorted() : ['*'];
-  return {
-    by: 'self',
-    method: code.migrate.hash,
-    types: digest(describeState(now)),
-    ...(members.some(isIndexMember) && { touches }),
-  };
-}
-
-/** Returns the parts of the indexes, which also change with each migration of a field that they read. */
-export function hashIndexes(
-  { fingerprint, indexed }: CodeModel,
-  migrations: readonly LockedMigration[],
-): Fingerprint {
-  const changes = migrations.map(({ dropped = [], method, renamed = {}, touches = ['*'] }) => [
-    ...dropped,
-    ...Object.entries(renamed).flat(),
-    ...(method ? touches : []),
-  ]);
-  const parts = Object.entries(indexed).map(([part, fields]) => {
-    const last = changes.findLastIndex((names) =>
-      names.some((name) => name === '*' || fields.includes(name)),
-    );
-    return [part, digest(fingerprint[part], last)] as const;
-  });
-  return Object.fromEntries(parts);
+  return { by: 'self', method: now.model.code.migrate.hash, types: digest(describeState(now)) };
 }
 
 /** An entity that is older than a field shows its initial value, so it must store that before the value changes. */

@@ -7,6 +7,7 @@
  *
  * - `plan.ts` places the application after its releases: its number and its ID. `migrations.ts` decides versions.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
+ * - `index-parts.ts` decides which indexes a release builds.
  * - `links.ts` records the operations that a class calls with `ref`.
  * - `services.ts` records and checks the service methods that the releases of workflows call.
  * - `location.ts` finds the folder of releases, `folder.ts` reads it, and `keep.ts` writes and prunes it.
@@ -30,7 +31,8 @@ import { findNearest, type GeneratedFile } from '../project.js';
 import { readDraft } from './drafts.js';
 import { listStoredEnums } from './enums.js';
 import type { ReleasedClass, ReleaseFolder } from './folder.js';
-import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
+import { describeMigration, hashIndexes } from './index-parts.js';
+import { type CurrentMachine, describeState, findStep, planMigrations } from './migrations.js';
 import { listCalledServices } from './services.js';
 
 const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
@@ -191,12 +193,10 @@ function readPackageName(root: string): string | undefined {
 
 function identify(now: CurrentMachine, migrations: readonly LockedMigration[], bundle: string | undefined) {
   const version = migrations.length + 1;
-  const migration = digest(
-    migrations.map(({ dropped, from, method, renamed, types }) => [from, renamed, dropped, method, types]),
-  );
+  const migration = digest(migrations.map(describeMigration));
   const fingerprint = {
     ...now.model.code.fingerprint,
-    ...hashIndexes(now.model.code, migrations),
+    ...hashIndexes(now, now.model.code, migrations),
     ...now.links,
     ...(version > 1 && { migration }),
     ...(bundle !== undefined && { [BUNDLE_PART]: bundle }),

@@ -79,7 +79,7 @@ async function run(
   });
   if (reportProblems(comparison, terminal)) return EXIT.failed;
   const lines = json
-    ? [JSON.stringify({ against, changes: comparison.changes }, undefined, 2)]
+    ? [JSON.stringify({ against, changes: comparison.changes, indexes: comparison.indexes }, undefined, 2)]
     : describeChanges(comparison, against);
   for (const line of lines) terminal.print(line);
   const allowed: readonly Verdict[] = ['safe', ...allow.map((name) => ALLOWED[name])];
@@ -97,7 +97,10 @@ function compare(text: string, against: string, options: Parameters<typeof compa
 }
 
 /** Describes changes line by line: breaking ones with reason and remedy, safe ones briefly. */
-export function describeChanges({ changes, classCount }: Comparison, against: string): readonly string[] {
+export function describeChanges(
+  { changes, classCount, indexes }: Comparison,
+  against: string,
+): readonly string[] {
   const sections = VERDICTS.toReversed().flatMap((verdict) => {
     const own = changes.filter((change) => change.verdict === verdict);
     if (own.length === 0) return [];
@@ -107,7 +110,17 @@ export function describeChanges({ changes, classCount }: Comparison, against: st
       '',
     ];
   });
-  return [...sections, createSummary(changes, classCount, against)];
+  return [...sections, ...describeIndexBuilds(indexes), createSummary(changes, classCount, against)];
+}
+
+export function describeIndexBuilds(indexes: readonly string[]): readonly string[] {
+  if (indexes.length === 0) return [];
+  return [
+    'The old release serves until these indexes are built:',
+    ...indexes.map((name) => `  ${name}`),
+    'Duplicates in a unique index, or data for which the new code throws, stop the switch.',
+    '`npx decoraft status` shows the progress, and `npx decoraft rollback` cancels.',
+  ];
 }
 
 function describeSafe({ after, before, details, rule, subject }: Change): readonly string[] {

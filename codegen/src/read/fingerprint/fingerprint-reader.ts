@@ -8,7 +8,7 @@
  * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
  * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
- * - `graph.ts` hashes some units with all that they reach.
+ * - `graph.ts` hashes some units with all that they reach. `object-changes.ts` finds out whether they only read.
  * - `setup.ts` finds code that changes a variable or a library before any command runs. `loading.ts` lists the
  *   candidates, and `effects.ts` excludes those that only compute a value.
  */
@@ -37,6 +37,7 @@ import { type Closure, Graph, type Writer } from './graph.js';
 import { hasListAsEntityKey, hasListAsRowKey, listOptions, readIndexOptions } from './index-declarations.js';
 import { getName, isStatic, Members } from './members.js';
 import type { OpaqueModules } from './modules.js';
+import { mayChangeObjects } from './object-changes.js';
 import { describeKept, type OwnSetup, Setup } from './setup.js';
 import { unwrap } from './syntax.js';
 import type { Unit, UnitContext } from './unit.js';
@@ -49,7 +50,7 @@ const BUILT_IN_HOOKS = ['$rebuildIndexes', '$shallowCollections', '$commandsThat
 
 export const NO_CODE: CodeModel = {
   fingerprint: {},
-  migrate: { hash: '', names: new Set() },
+  migrate: { hash: '', names: new Set(), mayChangeObjects: false },
   indexed: {},
   queries: '',
   defers: [],
@@ -124,7 +125,11 @@ export class FingerprintReader {
         ...(links.length > 0 ? findMisplacedRefs(machine, members, graph) : []),
       ],
       misnamedCalls: allUnits.flatMap(({ misnamedCalls }) => misnamedCalls),
-      migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
+      migrate: {
+        hash: migrate.hash,
+        names: new Set(migrate.units.flatMap(({ names }) => [...names])),
+        mayChangeObjects: mayChangeObjects(graph.close(members.find('migrate'))),
+      },
       indexed: Object.fromEntries(
         [...parts].flatMap(([name, closure]) =>
           name.startsWith(INDEX_PART) ? [[name, listFields(closure)]] : [],

@@ -98,7 +98,7 @@ function listResults(declaration: ts.Node): readonly ts.Node[] {
   return results;
 }
 
-function listBranches(expression: ts.Node): readonly ts.Node[] {
+export function listBranches(expression: ts.Node): readonly ts.Node[] {
   const node = unwrap(expression);
   return ts.isConditionalExpression(node) ? [node.whenTrue, node.whenFalse].flatMap(listBranches) : [node];
 }

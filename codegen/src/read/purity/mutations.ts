@@ -359,7 +359,7 @@ function listBindings(declaration: ts.NamedDeclaration): readonly ts.NamedDeclar
  * Mutating methods of library classes. Matched by name only: no library class has a pure method with such a
  * name.
  */
-const MUTATING_METHODS =
+export const MUTATING_METHODS =
   /^(?:set|add|delete|clear|push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|next|append|set[A-Z]\w*)$/;
 
 /** Array methods that pass elements to a callback. */

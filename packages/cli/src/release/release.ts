@@ -7,6 +7,7 @@ import {
   type Generator,
   getApplicationId,
   type KeptCode,
+  listUnbuiltIndexes,
   listUnreleased,
   prune,
   readLock,
@@ -17,7 +18,7 @@ import {
 } from '@decoraft/codegen';
 import { Option } from 'commander';
 import { relative } from 'pathe';
-import { readReleasedLock } from '../check.js';
+import { describeIndexBuilds, readReleasedLock } from '../check.js';
 import {
   type CliCommand,
   createTsconfigOption,
@@ -116,6 +117,7 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
   const { folder, isReleased, number } = application;
   writeFiles(result);
   const changes = listUnreleased(application);
+  const indexes = listUnbuiltIndexes(application);
   const path = isReleased ? undefined : writeRelease(folder, freeze(application));
   removeUnusedParts(folder);
   const exitCode = write(generator.generate(), { ...terminal, print: () => undefined });
@@ -123,6 +125,7 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
   else {
     terminal.print(`Release ${number}: ${relative(terminal.cwd, path)}`);
     for (const change of changes) terminal.print(`  ${change}`);
+    for (const line of describeIndexBuilds(indexes)) terminal.print(line);
     terminal.print('Commit the release with the generated files, and deploy.');
   }
   return exitCode;

@@ -5,14 +5,14 @@
  *
  * No stored format contains a partition. A class with data can therefore declare them, until its group is split.
  */
-import type { OperationTable } from './schema.js';
+import type { Code } from './schema.js';
 
 /** The part of a fingerprint that marks a partitioned class. Also the name of its static field. */
 export const PARTITIONED_PART = 'partitioned';
 /** Precedes the name of an index with the option `global` in a fingerprint. */
 export const GLOBAL_PART = 'global ';
 
-type Declared = Pick<OperationTable, 'code'> | undefined;
+type Declared = { readonly code?: Pick<Code, 'fingerprint'> | undefined } | undefined;
 
 export const hasPartitions = (table: Declared): boolean =>
   table?.code?.fingerprint[PARTITIONED_PART] !== undefined;

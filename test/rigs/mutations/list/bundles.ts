@@ -21,6 +21,22 @@ export const BUNDLES: readonly Mutation[] = [
     title: 'the helper of a new query',
   },
   {
+    name: 'bundles: a migration changes an indexed object in place, and the index stays',
+    file: 'codegen/src/releases/index-parts.ts',
+    find: ' || mayChangeInPlace(name)',
+    replace: '',
+    test: 'codegen/test/indexes.test.ts',
+    title: 'may change its entries',
+  },
+  {
+    name: 'bundles: the repair of a migration keeps the indexes',
+    file: 'codegen/src/releases/index-parts.ts',
+    find: 'migrations.slice(0, last + 1)',
+    replace: 'migrations.slice(0, 0)',
+    test: 'codegen/test/indexes.test.ts',
+    title: 'again after a repair',
+  },
+  {
     name: 'bundles: the setup of a library needs no release',
     file: 'codegen/src/read/fingerprint/fingerprint-reader.ts',
     find: '...others.map(({ hash }) => hash), ',
