@@ -352,6 +352,7 @@ export interface DecoratorModel {
   /** The original name of a renamed operation. */
   readonly was: OptionModel<string>;
   readonly internal: OptionModel<boolean>;
+  readonly creates: OptionModel<boolean>;
   /** Whether its roles may include users. */
   readonly admitsUsers: OptionModel<boolean>;
   /** Set for an `@index` with the option `countPrefix`. */
@@ -483,6 +484,12 @@ export const isIndexMember = ({ decorators }: MemberModel): boolean => decorator
 export function isInternal({ decorators }: MemberModel): boolean {
   const internal = decorators[0]?.internal;
   return internal?.kind === 'given' && internal.value;
+}
+
+/** Whether the command has the option `creates`. */
+export function isCreator({ decorators }: MemberModel): boolean {
+  const creates = decorators[0]?.creates;
+  return creates?.kind === 'given' && creates.value;
 }
 
 /** An item of {@link CodeModel.defers}. */

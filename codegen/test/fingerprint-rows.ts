@@ -70,6 +70,7 @@ export const CHANGES: Readonly<Record<string, string>> = {
     this.schedule(«1¦2», 'go')
     this.send(M, '«a¦b»').go(1)`),
   'a default': machine('@cmd go(a = «1¦2»): void {}'),
+  'a first command that creates': go('', '«¦@cmd({ creates: true }) open(): void {}»'),
   'an initial value': go('', 'x = «1¦2»;'),
   'a constructor': go('', 'constructor() { super(); this.n = «1¦2»; }'),
   'a new cleanup': go('', '«¦beforeErasure() { this.n++; }»'),

@@ -140,7 +140,7 @@ attack(EDITOR, 'only members reach the notes, and a removal takes effect at once
   const note = notes.get('ada/plan');
   people.get('ada').rename('Ada');
   workspace.setMember('eve', true);
-  note.write('Ship it');
+  note.create('Ship it');
 
   workspaces.$principal = user('eve');
   expect(workspace.overview()).toEqual({ count: 1, newest: [{ text: 'Ship it', author: 'Ada' }] });

@@ -278,11 +278,12 @@ function findReturnedExpressions(body: Node | undefined): readonly Node[] {
 /** Reads the options of a decorator, as far as they are literals. */
 export function readDecoratorOptions(
   decorator: Decorator,
-): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'admitsUsers' | 'isCounted'> {
+): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'creates' | 'admitsUsers' | 'isCounted'> {
   return {
     consistency: readOption(decorator, 'consistency', findText),
     was: readOption(decorator, 'was', findText),
     internal: readOption(decorator, 'internal', findBoolean),
+    creates: readOption(decorator, 'creates', findBoolean),
     admitsUsers: readOption(decorator, 'roles', mayNameUsers),
     ...(readOption(decorator, 'countPrefix', () => true).kind === 'given' && { isCounted: true }),
   };
@@ -309,8 +310,8 @@ function mayNameUsers(roles: Node | undefined): boolean {
 }
 
 /**
- * Combines the options of an overriding member's decorator with those of the overridden one: `was`, `roles` and
- * `internal` are inherited unless set again.
+ * Combines the options of an overriding member's decorator with those of the overridden one: `was`, `roles`,
+ * `internal` and `creates` are inherited unless set again.
  */
 function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): DecoratorModel {
   return {
@@ -318,6 +319,7 @@ function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): Decorat
     admitsUsers: own.admitsUsers.kind === 'not-given' ? inherited.admitsUsers : own.admitsUsers,
     was: own.was.kind === 'not-given' ? inherited.was : own.was,
     internal: own.internal.kind === 'not-given' ? inherited.internal : own.internal,
+    creates: own.creates.kind === 'not-given' ? inherited.creates : own.creates,
   };
 }
 

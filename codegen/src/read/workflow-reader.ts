@@ -52,7 +52,9 @@ export function readWorkflowMembers(
     if (!Node.isMethodDeclaration(node)) return [];
     const internal = { kind: 'given', value: member.startsWith('$') } as const;
     const admitsUsers = { kind: 'given', value: false } as const;
-    const decorators = [{ name, position, internal, admitsUsers, consistency: NOT_GIVEN, was: NOT_GIVEN }];
+    const decorators = [
+      { name, position, internal, admitsUsers, consistency: NOT_GIVEN, was: NOT_GIVEN, creates: NOT_GIVEN },
+    ];
     return {
       ...read({ node, comment: node.getJsDocs().at(-1), decorators }),
       traits: [],

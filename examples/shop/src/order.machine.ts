@@ -27,7 +27,7 @@ export class Order extends StateMachine {
     return this.details && { key: [this.details.status, this.details.timeMs], value: this.details };
   }
 
-  @cmd({ internal: true }) open(show: string, seats: string[], cents: number): void {
+  @cmd({ internal: true, creates: true }) open(show: string, seats: string[], cents: number): void {
     const { principal, time } = this.context;
     this.details = { buyer: principal.id, show, seats, cents, timeMs: time, status: 'pending' };
   }

@@ -4,6 +4,7 @@ import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
 import { CONNECTIONS } from './list/connections.js';
 import { CONTAINMENT } from './list/containment.js';
+import { CREATION } from './list/creation.js';
 import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
 import { DUMPS } from './list/dumps.js';
@@ -50,6 +51,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...NESTED_CALLS,
+  ...CREATION,
   ...MEMOS,
   ...READ_ONLY,
   ...PARTITIONS,

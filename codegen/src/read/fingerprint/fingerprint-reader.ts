@@ -25,6 +25,7 @@ import { hasHeader } from '../../emit/source-text.js';
 import {
   type CodeModel,
   getFirstName,
+  isCreator,
   isIndexMember,
   type MachineModel,
   type MemberModel,
@@ -175,10 +176,13 @@ function listParts(
   return new Map([
     // Also a part of its own, so that reports name it.
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
-    ...commands.map(
-      (command) =>
-        [`command ${getFirstName(command)}`, closeCommand(command, members, graph, setup)] as const,
-    ),
+    ...commands.map((command) => {
+      const closure = closeCommand(command, members, graph, setup);
+      // The option `creates` changes the behaviour of the commands that lack it.
+      const needsEntity = commands.some(isCreator) && !isCreator(command);
+      const hash = needsEntity ? digest(closure.hash, 'needs its entity') : closure.hash;
+      return [`command ${getFirstName(command)}`, { ...closure, hash }] as const;
+    }),
     ...operations
       .filter(isIndexMember)
       .map(({ name }) => [INDEX_PART + name, graph.close(members.find(name), ...waking)] as const),

@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: '003f2747cb7c',
+  id: 'b83479db40e1',
   number: 1,
   externals: {
     'decoraft': external0,

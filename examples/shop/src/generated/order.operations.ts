@@ -16,19 +16,19 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Order', {
-    id: 'a0710115b99f',
+    id: 'd483d04b9125',
     fingerprint: {
-      'command mark': 'fd68e6aaad62',
+      'command mark': 'd925bf3a2240',
       'command open': '399e24c8e1d9',
       'field details': 'd25968d3a0f7',
       hooks: 'd08928d98354',
       'index byBuyer': '4e9ea08f8561',
       'index byStatus': 'f302aeb13212',
-      bundle: '2ed1b5e6fc07',
+      bundle: '7b99e116283b',
     },
   }),
   sources: {
-    '../order.machine.ts': 'ae484005',
+    '../order.machine.ts': '8118c519',
   },
 });
 export type Order = Source;

@@ -28,9 +28,8 @@ export class EntityClients<Client extends object> {
   }
 
   /**
-   * Returns the client of one entity. Sends nothing: the first successful command creates the entity, and
-   * until then queries see the initial state. Returns the same object for as long as it is in use, so a React
-   * component may call this in every render.
+   * Returns the client of one entity. Sends nothing: only a command creates the entity. Returns the same object
+   * for as long as it is in use, so a React component may call this in every render.
    *
    * @param key 1 to 256 characters.
    * @throws DecoraftError `InvalidArgument` for another key.

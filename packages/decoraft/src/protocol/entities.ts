@@ -2,7 +2,7 @@
  * Entities are a machine whose operations take a key as their first argument. So the log, sessions,
  * subscriptions, live queries, roles and tools need no second path for them.
  */
-import { DecoraftError, isWellFormed } from '../base/index.js';
+import { DecoraftError, getDetail, hasCode, isWellFormed } from '../base/index.js';
 import { operationId } from './ids.js';
 import { isIndex } from './indexes.js';
 import type { Operation, OperationTable, ParameterSchema } from './schema.js';
@@ -54,6 +54,19 @@ export function checkEntityKey(machine: string, key: unknown): asserts key is st
   const given = typeof key === 'string' ? `${JSON.stringify(key.slice(0, 40))} (${key.length})` : typeof key;
   const message = `${machine}: the key of an entity must be a string of 1 to ${MAX_KEY_LENGTH} characters without control characters, got ${given}`;
   throw new DecoraftError('InvalidArgument', message);
+}
+
+/** The error of a call that needs an existing entity: see `CommandOptions.creates`. */
+export class EntityMissing extends DecoraftError {
+  constructor(machine: string, key: string) {
+    const message = `${machine}[${JSON.stringify(key)}] does not exist; check the key, or create the entity first`;
+    super('NotFound', message, { data: { missingEntity: { machine, key } } });
+  }
+}
+
+/** Unlike `instanceof`, also accepts the copy of an {@link EntityMissing} that a client or a nested call receives. */
+export function isEntityMissing(thrown: unknown): boolean {
+  return hasCode(thrown, 'NotFound') && getDetail(thrown, 'missingEntity') !== undefined;
 }
 
 /** Compares by code points, which is the order of keys in UTF-8. */

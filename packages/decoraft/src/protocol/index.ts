@@ -202,6 +202,8 @@ export { fromJson, fromText, parseEnteredValue, parseValue, toJson, toRevealedJs
 export {
   checkEntityKey,
   compareKeys,
+  EntityMissing,
+  isEntityMissing,
   LIST_KEYS,
   MAX_LISTED_KEYS,
   takesEntityKey,

@@ -1,4 +1,5 @@
 import { cmd, StateMachine } from 'decoraft';
+import { isEntityMissing } from 'decoraft/internal/protocol';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -11,15 +12,19 @@ const FULL = 3;
 class Team extends StateMachine {
   private state = { ...DEFAULTS };
 
-  @cmd join(): string[] {
+  @cmd visit(): number {
+    return this.state.members.length;
+  }
+
+  @cmd({ creates: true }) join(): string[] {
     if (this.state.members.push(this.key) >= FULL) this.destroy();
     return this.state.members;
   }
 }
 
-defineOperations(Team, '\nmachine Team\ncmd join(): string[]\n');
+defineOperations(Team, '\nmachine Team\ncmd visit(): number\ncmd join(): string[]\n');
 
-/** Entities are created, listed and destroyed. Each starts with a state of its own. */
+/** Entities are created, listed and destroyed. Each starts with a state of its own, and only `join` creates one. */
 export const lifecycles: Feature = {
   name: 'lifecycles',
   needs: ['entities'],
@@ -43,6 +48,16 @@ export const lifecycles: Feature = {
         sizes.set(key, members.length % FULL);
         note();
       }
+      async function visit(key: string): Promise<void> {
+        let size: number | undefined;
+        try {
+          size = await teams.get(key).run<number>('visit');
+        } catch (thrown) {
+          if (!isEntityMissing(thrown)) throw thrown;
+        }
+        check(size !== 0, 'deleted-stays-deleted', `a visit has created ${key}`);
+        check(size !== undefined || !sizes.get(key), 'commands-once', `a visit has not found ${key}`);
+      }
       async function list(): Promise<void> {
         const listed = new Set<string>();
         for await (const key of teams.keys()) listed.add(key);
@@ -53,7 +68,8 @@ export const lifecycles: Feature = {
             `${key} is ${size ? 'missing' : 'still listed'}`,
           );
       }
-      return { round: () => (random() < 0.8 ? join(`${name}/${choose(random, ['', '..', '😀'])}`) : list()) };
+      const actions = [join, join, join, visit, list];
+      return { round: () => choose(random, actions)(`${name}/${choose(random, ['', '..', '😀'])}`) };
     },
   }),
 };

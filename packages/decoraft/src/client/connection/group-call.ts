@@ -24,6 +24,7 @@ import {
   type OperationId,
   type Outcome,
   type Reply,
+  isEntityMissing,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
@@ -247,7 +248,7 @@ export function isRejection(code: ErrorCode): boolean {
 export function addOperationNames(thrown: unknown, { contract, machine, name }: MachineCall): unknown {
   if (!(thrown instanceof DecoraftError)) return thrown;
   if (thrown.code === 'SchemaMismatch') return explainContractMismatch(thrown, { contract, target: machine });
-  if (!hasCode(thrown, 'NotFound', 'Unimplemented')) return thrown;
+  if (!hasCode(thrown, 'NotFound', 'Unimplemented') || isEntityMissing(thrown)) return thrown;
   return amendError(thrown, { prefix: `${machine}.${name}: ` });
 }
 

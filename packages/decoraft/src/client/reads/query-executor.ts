@@ -15,6 +15,7 @@ import {
   encodeQuery,
   GROUP_METHOD,
   isConsistency,
+  isEntityMissing,
   MAX_BATCH_CALLS,
   type Reply,
 } from '../../protocol/index.js';
@@ -295,7 +296,7 @@ function areEqual(one: CallOptions, other: CallOptions): boolean {
  * `CommandRejected`.
  */
 function needsOtherBuild(thrown: unknown): boolean {
-  return hasCode(thrown, 'NotFound', 'Unimplemented', 'SchemaMismatch');
+  return hasCode(thrown, 'NotFound', 'Unimplemented', 'SchemaMismatch') && !isEntityMissing(thrown);
 }
 
 function createQueryError(what: string, options: CallOptions, outcome: RetryOutcome): DecoraftError {

@@ -260,7 +260,7 @@ export class GroupService implements Service {
       ...(node.snapshots.isFailing && { hasFailingSnapshots: true }),
       isSwitchSaved: node.snapshots.hasRequiredCoverage,
       areUpgradesHeld: node.replica.machines.activations.isHeld,
-      deadLetters: node.replica.messages.state.failed.count,
+      deadLetters: node.replica.messages.state.deadLetters.size,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],

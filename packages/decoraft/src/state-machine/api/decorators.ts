@@ -66,7 +66,16 @@ export interface QueryOptions extends OperationOptions, InputOptions {
   readonly consistency?: Consistency;
 }
 
-export interface CommandOptions extends OperationOptions, InputOptions {}
+export interface CommandOptions extends OperationOptions, InputOptions {
+  /**
+   * If true, the command creates its entity if that does not exist. It also runs on an existing entity. Must be a literal.
+   *
+   * Once a class has such a command, its other commands and its queries fail with `NotFound` for an entity that does not
+   * exist, so a late call cannot bring a deleted entity back. `error.data.missingEntity` has the `machine` and the `key`.
+   * Roles and `access` are checked first. In a class without this option, every command creates.
+   */
+  readonly creates?: boolean;
+}
 
 export type SubscriptionOptions = OperationOptions;
 
@@ -115,7 +124,8 @@ export interface IndexOptions extends IndexConstraints {
 export type TagKind = OperationKind | 'index' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
-export interface MemberTag extends OperationOptions, Pick<IndexOptions, 'access'> {
+export interface MemberTag
+  extends OperationOptions, Pick<CommandOptions, 'creates'>, Pick<IndexOptions, 'access'> {
   readonly kind: TagKind;
   readonly member: string;
   readonly input?: InputSchemas;
@@ -217,11 +227,11 @@ const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.
 const TAGS = 'decoraft:tags';
 
 /**
- * Picks the roles, the access rule, the schemas, and the options needed to detect an outdated operation table.
+ * Picks the options that a node applies, and those needed to detect an outdated operation table.
  */
 function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
-  const { was, internal } = given;
+  const { creates, was, internal } = given;
   const { access } = given as IndexOptions;
   return {
     // Rejects `undefined` too: a missing constant must not open a method to all callers.
@@ -230,6 +240,7 @@ function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
     ...('input' in given ? { input: toInputSchemas(given['input']) } : {}),
     ...(typeof was === 'string' ? { was } : {}),
     ...(typeof internal === 'boolean' ? { internal } : {}),
+    ...(typeof creates === 'boolean' ? { creates } : {}),
   };
 }
 

@@ -32,9 +32,9 @@ const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
 
 /**
  * Hosts one instance of a class per key, such as a room, a cart or a document. All share the log of their
- * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep
- * on disk, which no command can notice. The generated `machines` calls this for each class with
- * `static readonly entities`.
+ * group. The first successful command creates an entity, unless the class reserves that for some commands with
+ * `@cmd({ creates: true })`. `this.destroy()` removes it. Idle entities sleep on disk, which no command can notice.
+ * The generated `machines` calls this for each class with `static readonly entities`.
  *
  * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes.
  * @throws DecoraftError `InvalidArgument` for an instance instead of a class, or an invalid option.

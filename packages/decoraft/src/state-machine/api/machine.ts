@@ -477,7 +477,8 @@ export abstract class StateMachine {
 
   /**
    * Removes this entity with its fields and timers when the running command has succeeded. Its events and
-   * messages are still sent. A later command finds the initial state.
+   * messages are still sent. A later command creates the entity again, with its initial state. To prevent that, mark
+   * the commands that may do so with `@cmd({ creates: true })`.
    *
    * @throws DecoraftError `InvalidArgument` outside of a command, or in a single machine.
    */

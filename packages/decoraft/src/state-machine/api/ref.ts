@@ -66,7 +66,7 @@ export interface Ref extends CreateRef {
  * Arguments and results are copies. The receiver has the same time, principal and random numbers as its caller. Its
  * `roles` and `access` apply to that principal as in a direct call, unless you use `ref.asSystem` or call from an access
  * rule. Its `input` schemas do not apply, and its method may be `internal`. An entity that does not exist has its initial
- * fields, and its first command creates it.
+ * fields, and its first command creates it. If its class has `@cmd({ creates: true })`, all other methods throw `NotFound`.
  *
  * One call may read 1,000 other entities, change 100, and nest 8 levels deep.
  *

@@ -22,6 +22,7 @@ import {
   checkArguments,
   checkEntityKey,
   checkIndexRange,
+  EntityMissing,
   type IndexRange,
   isBuilding,
   isIndex,
@@ -202,15 +203,10 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
   exists(machine: string, key: unknown): boolean {
     return this.#guard(() => {
-      const { instances, machine: receiver } = this.#group.receivers.findAny(this.#frame, machine);
+      const { machine: receiver } = this.#group.receivers.findAny(this.#frame, machine);
       checkEntityKey(machine, key);
       assertReachesEntity(this.#frame, receiver, key);
-      this.#group.live.dependOnEntity(receiver.id, key);
-      const change = this.#findChange(receiver, key);
-      if (change && change !== change.changes.first) return !change.isDestroyed;
-      const isRoot = isSameInstance(this.#root.machine, receiver, key);
-      // The visit of the root is not kept, because the root has its own place in the cache.
-      return (isRoot ? instances.keys!.visit(key) : this.#visit(receiver, key)).exists;
+      return this.#exists(receiver, key);
     });
   }
 
@@ -365,6 +361,9 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const args = readArguments();
     const isCommand = bound.operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
+    // An entity can be read during its own command, even if that command creates or destroys it.
+    if (bound.needsEntity && !(known && this.#isRunning(known)) && !this.#exists(bound.machine, key))
+      throw new EntityMissing(bound.machine.name, key);
     const machine = known?.machine ?? this.#wake(bound, key);
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
     const unused = [args];
@@ -451,6 +450,16 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return this.#transaction?.changes.instances.find((change) =>
       isSameInstance(change.machine, machine, key),
     );
+  }
+
+  #exists(receiver: RegisteredMachine, key: string): boolean {
+    const { live, machines } = this.#group;
+    live.dependOnEntity(receiver.id, key);
+    const change = this.#findChange(receiver, key);
+    if (change && change !== change.changes.first) return !change.isDestroyed;
+    if (!isSameInstance(this.#root.machine, receiver, key)) return this.#visit(receiver, key).exists;
+    // The visit of the root is not kept, because the root has its own place in the cache.
+    return machines.getInstances(receiver.id).keys!.visit(key).exists;
   }
 
   #findEntity(bound: BoundOperation, key: string): RegisteredMachine {

@@ -38,6 +38,7 @@
  * development repeats it on a copy to see whether it is deterministic.
  */
 import { rethrowFault } from '../../base/index.js';
+import { EntityMissing } from '../../protocol/index.js';
 import { createRefusal } from '../fields/intake.js';
 import { adoptState } from '../fields/machine-state.js';
 import type { WriteObserver } from '../fields/object-graph.js';
@@ -110,6 +111,9 @@ export class Transaction implements Command, OpenTransaction {
     const { group, machine } = this;
     try {
       checkAccess(this, this.#nested);
+      // This follows the access rule, so a refused caller cannot find out which entities exist.
+      if (this.invocation.method.needsEntity && stored?.entity.exists === false)
+        throw new EntityMissing(machine.name, stored.entity.key);
       const views = group.views.prepareChange(machine.id);
       machine.pending.reset(machine.instance);
       const observers = { meter: group.features.openMeter?.(this), views, writes };

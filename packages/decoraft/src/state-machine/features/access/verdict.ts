@@ -14,7 +14,7 @@ import {
   type Principal,
   rethrowFault,
 } from '../../../base/index.js';
-import { findIndexPartition, isBuilding, type Operation } from '../../../protocol/index.js';
+import { findIndexPartition, isBuilding, isEntityMissing, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { FindObserver } from '../../replica/registry/machine-dispatcher.js';
@@ -118,15 +118,18 @@ function runRule(
   const name = range ? method.name : 'access';
   // The check of a nested call is a part of its caller's time.
   const observer = request.nested ? undefined : findObserver('rule', machine, name);
+  const refusal = { reason: `${subject} has refused it` };
   observer?.started();
   try {
     const verdict = rules.runRule(machine, decide, partition);
     observer?.ended(false);
-    return verdict === true ? undefined : { reason: `${subject} has refused it` };
+    return verdict === true ? undefined : refusal;
   } catch (thrown) {
     observer?.ended(true);
     rethrowFault(thrown);
     if (isBuilding(thrown)) throw thrown;
+    // Another text would show a stranger whether the entity exists that the rule has called.
+    if (isEntityMissing(thrown)) return refusal;
     reportBug(machine, name, thrown);
     if (thrown instanceof WriteRefused) return { reason: `${subject} has failed: ${thrown.plainMessage}` };
     // Do not pass the rule's error on: its text could show the state to a caller who may not read it.

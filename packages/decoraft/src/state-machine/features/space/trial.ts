@@ -113,9 +113,11 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const { key } = invocation;
   // `exists` throws for a key that a split has moved. It must be called before the declaration is used: such a command
   // must enter the log even if it adds data, because its reply tells the client the new group of the key.
-  const createsEntity = instances.keys?.exists(key) === false;
+  const isMissing = instances.keys?.exists(key) === false;
+  const createsEntity = isMissing && !bound.needsEntity;
   const isDeclaredToAdd = bound.machine.addsData.get(bound.own.name);
   if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_DATA : ADDS_NOTHING;
+  if (isMissing && bound.needsEntity) return ADDS_NOTHING;
   if (!bound.machine.isTransactional) return createsEntity ? ADDS_DATA : UNKNOWN;
   const machine = instances.read(key);
   const growth = new GrowthObserver(machine.instance);

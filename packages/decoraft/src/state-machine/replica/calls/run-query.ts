@@ -8,6 +8,7 @@ import {
 } from '../../../base/index.js';
 import {
   type Call,
+  EntityMissing,
   type IndexRange,
   isBuilding,
   isIndex,
@@ -264,6 +265,10 @@ export class QueryRunner {
 
   #runMethod({ bound, key, principal, readArguments }: Query): Uint8Array {
     const { codec, live, nesting, rows } = this.#options;
+    if (bound.needsEntity && key !== undefined && !bound.instances.keys!.exists(key)) {
+      live.dependOnEntity(bound.machine.id, key);
+      throw new EntityMissing(bound.machine.name, key);
+    }
     const machine = bound.instances.read(key);
     const nested = new NestedCalls(nesting, { machine, isLogged: false, principal });
     const call: InstanceReader<Uint8Array> = (self, run) => {

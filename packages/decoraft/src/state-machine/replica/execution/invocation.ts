@@ -17,6 +17,8 @@ export interface CommandMethod {
   readonly name: string;
   /** `machine.method` */
   readonly where: string;
+  /** Whether the method fails with `NotFound` for an entity that does not exist. */
+  readonly needsEntity?: boolean;
   /** Decodes the arguments, for the report of a fault. */
   readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
   readonly observer: CommandObserver | undefined;

@@ -1,6 +1,6 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
 import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
-import type { StableError } from '../../../protocol/index.js';
+import { isEntityMissing, type StableError } from '../../../protocol/index.js';
 import { ShortageError } from '../common/shortage.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../common/entry-result.js';
@@ -18,9 +18,10 @@ export function checkReplySize(bytes: Uint8Array, what: string, semantics: Seman
 /** The refusal of a receiver that admits no user at all. The code that calls it has a mistake. */
 export class AccessUndeclared extends DecoraftError {}
 
-/** Whether a command has failed because its code, or its access rule, has decided so. */
+/** Whether a command has failed because its code or its access rule has decided so, or an entity is missing. */
 export function isDeliberate(thrown: unknown): boolean {
   if (thrown instanceof AccessUndeclared) return false;
+  if (isEntityMissing(thrown)) return true;
   return hasCode(thrown, 'CommandRejected', 'PermissionDenied') && !findBug(thrown);
 }
 
@@ -36,6 +37,7 @@ export function encodeStableError(
   const isFromEngine = isEngineError(cause) && findBug(cause) !== undefined;
   const hasStableText =
     hasCode(thrown, 'CommandRejected', 'PermissionDenied', 'ResourceExhausted') ||
+    isEntityMissing(thrown) ||
     thrown instanceof ShortageError;
   let reason = isFromEngine
     ? `${where}: ${cause.name}: ${cause.message}`

@@ -68,6 +68,8 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'footpri
   readonly initial: Uint8Array;
   /** Whether a command adds data, by name, as far as `StateMachine.commandsThatAddData` says so. */
   readonly addsData: ReadonlyMap<string, boolean>;
+  /** The names of the commands with the option `creates`. If there are none, every command creates its entity. */
+  readonly creators: readonly string[];
   /** False only for some of Decoraft's own machines: see `without-rollback.ts`. */
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
@@ -99,6 +101,7 @@ export function copyMachine<Changes extends object>(
     tables: machine.tables,
     initial: machine.initial,
     addsData: machine.addsData,
+    creators: machine.creators,
     isTransactional: machine.isTransactional,
     roles: machine.roles,
     inputs: machine.inputs,
@@ -129,6 +132,11 @@ export function validateMachine(
   assertTableUpToDate(className, tags, generated.operations);
   const table = entityOptions ? toEntityTable(generated) : generated;
   checkHooks(className, tags, instance);
+  const creators = [...tags.values()].filter(({ creates }) => creates).map(({ member }) => member);
+  if (!entityOptions && creators.length > 0) {
+    const problem = 'has the option creates, but a single machine always exists';
+    throw mistake(className, creators[0]!, `${problem}; remove it, or register entities(${className})`);
+  }
   // One entity must not be able to store a value that stops the snapshots of all.
   const isTransactional = entityOptions !== undefined || !runsWithoutRollback(instance);
   if (isTransactional) assertNoHiddenState(className, instance);
@@ -164,6 +172,7 @@ export function validateMachine(
     tables,
     initial,
     isTransactional,
+    creators,
     addsData: readCommandsThatAddData(instance, tags),
     roles: new Map(
       table.operations.map((operation) => [operation.id, getOperationRoles(instance, operation)]),

@@ -2,12 +2,13 @@
  * The replicated state of messages, and its form in snapshots. The head of the section has the counters. Each
  * chunk begins with its {@link CHUNK} kind, and then lists letters, their needs or their errors, after their IDs.
  */
-import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
+import { ByteReader, ByteWriter, type ErrorCode, getUser, Ledger } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
 import { PIECE_BYTES } from '../../fields/state-source.js';
 import type { Need } from '../common/shortage.js';
 import { assertUncorrupted, type SectionData } from '../common/sections.js';
-import { type Backlog, countCall } from '../common/delivery.js';
+import { type Backlog, countCall, type Message, weighCall } from '../common/delivery.js';
+import type { Semantics } from '../../semantics/versions.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';
 
@@ -24,6 +25,9 @@ export interface StoppedLetter extends Letter {
  */
 const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, needs: 5, errors: 6, paused: 7 } as const;
 
+/** The bits of the byte that precedes the message of a letter. */
+const FLAG = { aside: 1, late: 2 } as const;
+
 export class MessageState {
   /** The highest ID that a letter has received. */
   lastId = 0;
@@ -36,10 +40,12 @@ export class MessageState {
   readonly mailboxes = new Mailboxes();
   /** The messages and timers whose command has thrown, by ID. */
   readonly deadLetters = new Map<number, StoppedLetter>();
-  /** The number and size of the dead letters. */
+  /** The number and size of the dead letters, without the late ones. */
   readonly failed: Backlog = { count: 0, bytes: 0 };
   /** The part of {@link failed} that counts in the ledgers of users. */
   readonly failedOfUsers: Backlog = { count: 0, bytes: 0 };
+  /** The weight of the late letters, for each pair of a command and a user. */
+  readonly #late = new Ledger();
 
   /** Reads the result of {@link save}. Throws for invalid data. */
   static decode({ chunks = [], head }: SectionData): MessageState {
@@ -53,6 +59,13 @@ export class MessageState {
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
     return state;
+  }
+
+  hasRoomForLate(message: Message, limits: Semantics['messages']['late']): boolean {
+    const weight = weighCall(message);
+    const isOfUser = getUser(message.principal) !== undefined;
+    const limit = isOfUser ? limits.maxPerUser : limits.maxWithoutUser;
+    return this.#late.total + weight <= limits.max && this.#late.get(getSource(message)) < limit;
   }
 
   addDeadLetter(letter: StoppedLetter): void {
@@ -98,8 +111,12 @@ export class MessageState {
     };
   }
 
-  /** A dead letter still counts towards the quota of its user, until an operator retries or discards it. */
-  #tallyDeadLetter({ message }: Letter, change: 1 | -1): void {
+  /** Unless it is late, a dead letter counts towards the quota of its user until an operator retries or discards it. */
+  #tallyDeadLetter({ isLate, message }: Letter, change: 1 | -1): void {
+    if (isLate) {
+      this.#late.add(getSource(message), change * weighCall(message));
+      return;
+    }
     tally(this.failed, message, change);
     if (message.principal?.quotas) tally(this.failedOfUsers, message, change);
     countCall(this.mailboxes.byUser[getKind(message)], message, change);
@@ -143,17 +160,27 @@ export class MessageState {
   }
 }
 
+function getSource({ machine, operation, principal }: Message): string {
+  return `${machine} ${operation} ${getUser(principal) ?? ''}`;
+}
+
 function listLetters(mailboxes: readonly Mailbox[]): Letter[] {
   return mailboxes.flatMap(({ letters }) => letters.toArray());
 }
 
-function writeLetter(writer: ByteWriter, { isAside, message }: Letter): void {
-  writer.u8(isAside ? 1 : 0);
+function writeLetter(writer: ByteWriter, { isAside, isLate, message }: Letter): void {
+  writer.u8((isAside ? FLAG.aside : 0) | (isLate ? FLAG.late : 0));
   writeMessage(writer, message);
 }
 
 function readLetter(id: number, reader: ByteReader): Letter {
-  return { id, isAside: reader.u8() === 1, message: readMessage(reader) };
+  const flags = reader.u8();
+  return {
+    id,
+    isAside: (flags & FLAG.aside) !== 0,
+    isLate: (flags & FLAG.late) !== 0,
+    message: readMessage(reader),
+  };
 }
 
 function hasError(letter: StoppedLetter): letter is Letter & { readonly error: MessageError } {

@@ -24,6 +24,8 @@ export interface Letter {
   readonly message: Message;
   /** Set if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
   readonly isAside?: boolean;
+  /** Set for a dead letter whose receiver did not exist. */
+  readonly isLate?: boolean;
 }
 
 export const getKind = ({ timer }: Message): MessageRecord['kind'] =>

@@ -2,7 +2,7 @@
  * # Messages
  *
  * A command can send a message to another machine or entity, and can schedule a timer. Both run a command later,
- * without a client that would repeat it after an error. So the group must never drop one. This folder treats a
+ * without a client that would repeat it after an error. So the group must not lose one. This folder treats a
  * timer that is due like a message from its owner to itself, and calls either a **letter** while it is stored.
  *
  * An attempt to run a letter ends in one of four ways:
@@ -17,6 +17,10 @@
  * 4. The command throws, can never fit, or has delayed other users for too long while it lacked a quota. The letter
  *    becomes a **dead letter**, which stays until an operator retries or discards it. If there is no room for another
  *    dead letter, a letter whose command throws waits instead.
+ *
+ * A letter is **late** if its command needs an entity that does not exist. Any user can cause that for the messages of
+ * others, by deleting an entity of its own. So these dead letters count towards no quota, and have a room of their own.
+ * If that is full, a late letter is only logged: it must not wait, because its receiver may never exist again.
  *
  * While an operator has **paused** its receiver, a letter gets no attempt, and keeps its place in its
  * mailbox.
@@ -33,14 +37,15 @@
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  */
 import { getActor, getUser, withAttribution } from '../../../base/index.js';
-import type {
-  MachineId,
-  MessageError,
-  MessageList,
-  MessageSelection,
-  QueueProgress,
-  ResolveMessagesProposal,
-  TimerId,
+import {
+  EntityMissing,
+  type MachineId,
+  type MessageError,
+  type MessageList,
+  type MessageSelection,
+  type QueueProgress,
+  type ResolveMessagesProposal,
+  type TimerId,
 } from '../../../protocol/index.js';
 import { encodeStableError, isDeliberate } from '../execution/replies.js';
 import { CallFailed } from '../execution/user-calls.js';
@@ -453,6 +458,7 @@ export class Messages implements Delivery {
       else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
+    if (isLate(outcome)) return outcome;
     return hasRoom || fitsLater ? outcome : waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
   }
 
@@ -526,10 +532,13 @@ export class Messages implements Delivery {
       this.#waitFor(shortage.need, mailbox, error);
     } else if (failure.kind === 'transient') {
       this.#waitFor({ kind: 'release' }, mailbox, error);
+    } else if (isLate(failure) && !state.hasRoomForLate(letter.message, this.#rules.late)) {
+      this.#report('dropped', letter, error);
+      state.mailboxes.shift(mailbox);
     } else {
       // The dead letter gets a new, highest ID. An operator who has listed a range of IDs can then discard that
       // range, and never removes a letter that has failed in the meantime.
-      const dead = { id: ++state.lastId, message: letter.message, error };
+      const dead = { id: ++state.lastId, message: letter.message, error, isLate: isLate(failure) };
       this.#report('failed', dead, error);
       state.addDeadLetter(dead);
       state.mailboxes.shift(mailbox);
@@ -582,9 +591,9 @@ export class Messages implements Delivery {
   // Serving operators
 
   get status(): MessageStatus {
-    const { failed, mailboxes } = this.state;
+    const { deadLetters, mailboxes } = this.state;
     const waiting = mailboxes.waiting.toArray().reduce((sum, { count }) => sum + count, 0);
-    return { pending: mailboxes.total.count, waiting, failed: failed.count };
+    return { pending: mailboxes.total.count, waiting, failed: deadLetters.size };
   }
 
   /** See `SplitInfo.queues`. */
@@ -661,7 +670,7 @@ export class Messages implements Delivery {
   }
 
   /** Reports to the node, for its log and metrics, that a letter has begun to wait or has failed. */
-  #report(outcome: 'failed' | 'waits', { id, message }: Letter, error: MessageError): void {
+  #report(outcome: 'failed' | 'waits' | 'dropped', { id, message }: Letter, error: MessageError): void {
     const { effects, visibleIndex: index } = this.#core;
     const { key, principal, sender } = message;
     const kind = `${getKind(message)}-${outcome}` as const;
@@ -697,6 +706,11 @@ export class Messages implements Delivery {
     const name = known ? getFirstName(known) : `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
+}
+
+/** Whether the receiver itself is missing. The error of a nested call is a copy, which has no such class. */
+function isLate(failure: DeliveryFailure): boolean {
+  return failure.kind === 'failed' && failure.thrown instanceof EntityMissing;
 }
 
 /** Returns the failure that makes a letter wait. */

@@ -86,6 +86,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   /** The activated name, for messages: they must be equal on all replicas. */
   readonly name: string;
   readonly where: string;
+  readonly needsEntity: boolean;
   readonly observer: CommandObserver | undefined;
   readonly liveObserver: CommandObserver | undefined;
   /** The same operation in the class of this build, which may have renamed it. */
@@ -119,6 +120,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.liveObserver = liveObserver;
     this.own = machine.operations.get(operation.id) ?? operation;
     this.newest = newest ?? this.own;
+    this.needsEntity = machine.creators.length > 0 && !machine.creators.includes(this.own.name);
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#codec = codec;
     this.#calls = calls;
@@ -231,8 +233,9 @@ export class BoundOperation implements CommandMethod, CallTarget {
     // Read for the key, and used by the first attempt. Each attempt needs its own copy.
     const unused = [this.read(args)];
     const run = (self: RegisteredMachine): Uint8Array => this.call(self, unused.pop() ?? this.read(args));
-    const { machine, name, observer, read, where } = this;
-    return { method: { machine, name, where, observer, read, run }, key: unused[0]![0] as string, args };
+    const { machine, name, needsEntity, observer, read, where } = this;
+    const method = { machine, name, where, needsEntity, observer, read, run };
+    return { method, key: unused[0]![0] as string, args };
   }
 
   /** A method may keep or change its arguments, so each run decodes its own. */

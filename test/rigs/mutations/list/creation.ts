@@ -1,0 +1,56 @@
+import type { Mutation } from '../mutation.js';
+
+const MACHINE = 'packages/decoraft/src/state-machine';
+const TEST = 'test/state-machine/entities/creation.test.ts';
+
+export const CREATION: readonly Mutation[] = [
+  {
+    name: 'creation: a late command brings an entity back',
+    test: TEST,
+    file: `${MACHINE}/transaction/transaction.ts`,
+    find: 'stored?.entity.exists === false',
+    replace: 'stored && false',
+  },
+  {
+    name: 'creation: a nested call brings an entity back',
+    test: TEST,
+    file: `${MACHINE}/transaction/nested-calls.ts`,
+    find: '!this.#exists(bound.machine, key))',
+    replace: 'false)',
+  },
+  {
+    name: 'creation: a live query misses the creation of its entity',
+    test: TEST,
+    file: `${MACHINE}/replica/calls/run-query.ts`,
+    find: 'live.dependOnEntity(bound.machine.id, key);',
+    replace: '',
+  },
+  {
+    name: 'creation: a refusal shows whether an entity exists',
+    test: TEST,
+    file: `${MACHINE}/features/access/verdict.ts`,
+    find: 'if (isEntityMissing(thrown)) return refusal;',
+    replace: '',
+  },
+  {
+    name: 'creation: a missing entity pauses a run',
+    test: TEST,
+    file: `${MACHINE}/replica/execution/replies.ts`,
+    find: 'if (isEntityMissing(thrown)) return true;',
+    replace: '',
+  },
+  {
+    name: 'creation: late messages fill the quota of their sender',
+    test: TEST,
+    file: `${MACHINE}/replica/messages/messages.ts`,
+    find: 'isLate: isLate(failure)',
+    replace: 'isLate: false',
+  },
+  {
+    name: 'creation: a snapshot forgets that a message was late',
+    test: TEST,
+    file: `${MACHINE}/replica/messages/message-state.ts`,
+    find: '(isLate ? FLAG.late : 0)',
+    replace: '0',
+  },
+];
