@@ -1,22 +1,31 @@
-import { type LiveListState, useLiveList } from '@decoraft/react';
+import { type LiveListState, useCommand, useLiveList } from '@decoraft/react';
 import type { StateMachine } from 'decoraft';
-import { type Cluster, Secret } from 'decoraft/client';
+import { type Cluster, createLiveList, type ListPage, type LiveQuery, Secret } from 'decoraft/client';
+import { createDeferred } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { Order } from '../state-machine/indexes/generated/operations.js';
 import { OrderClient } from '../state-machine/indexes/generated/order.client.js';
 import type { Status } from '../state-machine/indexes/order.machine.js';
-import { Inverted, Ranked, ScoreClient } from '../state-machine/indexes/scores.js';
 import { type RenderedHook, renderHook } from '../support/render-hook.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { BoardClient } from '../state-machine/tables/generated/board.client.js';
 import { Board } from '../state-machine/tables/generated/operations.js';
+import { Ladder, LadderClient, ReversedLadder } from './ladder.js';
 
 type List<Props = never> = RenderedHook<Props, LiveListState<{ readonly key: unknown }>>;
+type KeyQuery = LiveQuery<ListPage<{ readonly key: unknown }>>;
 
 const range = (from: number, to: number, step = 1): number[] =>
   Array.from({ length: (to - from) / step + 1 }, (_, at) => from + at * step);
-const listKeys = ({ items }: List['current']): unknown[] => items.map(({ key }) => [key].flat().at(-1));
+const listKeys = ({ items }: Pick<List['current'], 'items'>): unknown[] =>
+  items.map(({ key }) => [key].flat().at(-1));
+/** Returns the distinct lists that were rendered since the last call, in order. */
+function takeChanges({ results }: List): string[] {
+  const texts = results.map((result) => listKeys(result).join());
+  results.splice(0, results.length - 1);
+  return texts.filter((text, at) => at > 0 && text !== texts[at - 1]);
+}
 
 async function start(machines: () => Record<string, StateMachine>) {
   const cluster = await VirtualCluster.start({}, { machines });
@@ -52,6 +61,7 @@ const SOURCES = {
       put: (keys: number[]) => board.put(keys, 'a', null),
       remove: (keys: number[]) => board.remove(keys),
       useList: (reverse: boolean): List['current'] => useLiveList(board.list, reverse, { limit: 3 }),
+      query: board.live.list(false, { limit: 3 }) as KeyQuery,
     };
   },
   'an index over entities': (connection: Cluster) => {
@@ -61,6 +71,8 @@ const SOURCES = {
       remove: (keys: number[]) => Promise.all(keys.map((key) => orders.get(`${key}`).remove())),
       useList: (reverse: boolean): List['current'] =>
         useLiveList(orders.byStatus, { prefix: ['open'], reverse, limit: 3 }),
+      // The order of the properties does not matter.
+      query: orders.live.byStatus({ limit: 3, reverse: false, prefix: ['open'] }) as KeyQuery,
     };
   },
 };
@@ -104,6 +116,103 @@ describe.each(Object.entries(SOURCES))('a live list of %s', (_name, createSource
   });
 });
 
+describe.each(Object.entries(SOURCES))('an optimistic update of a list of %s', (_name, createSource) => {
+  /** Shows 10 to 60 on two pages. */
+  async function open() {
+    const { cluster, connection, expectShown } = await start(() => ({
+      board: new Board(),
+      orders: entities(Order),
+    }));
+    const source = createSource(connection);
+    await cluster.during<unknown>(source.put(range(10, 90, 10)));
+    const change = (added: number[], removed: number[], reply?: Promise<void>) =>
+      reply ?? source.put(added).then(() => source.remove(removed));
+    const list = renderHook(
+      () => ({
+        ...source.useList(false),
+        ...useCommand<Parameters<typeof change>, unknown>(change, {
+          optimistic: (update, added, removed) =>
+            update(source.query, (page) => {
+              const kept = (listKeys(page) as number[]).filter((key) => !removed.includes(key));
+              return {
+                ...page,
+                items: [...kept, ...added].toSorted((a, b) => a - b).map((key) => ({ key })),
+              };
+            }),
+        }),
+      }),
+      undefined,
+    );
+    await expectShown(list, [10, 20, 30]);
+    list.current.loadMore();
+    await expectShown(list, range(10, 60, 10));
+    takeChanges(list);
+    const awaitResult = () =>
+      cluster.until('the guess is replaced', () => list.current.items.every((item) => 'value' in item));
+    return { awaitResult, cluster, expectShown, list, source };
+  }
+
+  it('inserts, moves and removes rows on all pages, and its result changes nothing', async () => {
+    const { awaitResult, cluster, list } = await open();
+    for (const [added, removed, expected] of [
+      [[55], [20], '10,30,40,50,55,60'],
+      [[], [10], '30,40,50,55,60'],
+      [range(1, 7), [], '1,2,3,4,5,6,7,30,40,50,55,60'],
+      [[61], [], '1,2,3,4,5,6,7,30,40,50,55,60,61'],
+    ] as [number[], number[], string][]) {
+      await cluster.during(list.current.run(added, removed));
+      await awaitResult();
+      expect(takeChanges(list)).toEqual([expected]);
+    }
+  });
+
+  it('is undone when its command fails, while another one is pending', async () => {
+    const { awaitResult, cluster, expectShown, list, source } = await open();
+    const refused = createDeferred<void>();
+    const accepted = createDeferred<void>();
+    void list.current.run([], [50], refused.promise);
+    void list.current.run([15], [], accepted.promise);
+    await expectShown(list, [10, 15, 20, 30, 40, 60]);
+    takeChanges(list);
+    // The page with the new row arrives before the reply to the command.
+    await cluster.during<unknown>(source.put([15]));
+    await cluster.pass(500);
+    refused.reject(new Error('refused'));
+    await expectShown(list, [10, 15, 20, 30, 40, 50, 60]);
+    accepted.resolve();
+    await awaitResult();
+    expect(takeChanges(list)).toEqual(['10,15,20,30,40,50,60']);
+  });
+});
+
+it('a list without React takes only its own optimistic updates, and undoes them offline', async () => {
+  const { board, cluster } = await startBoard([1, 2]);
+  const list = createLiveList(board.about, 'a', { limit: 5 });
+  const shown: string[] = [];
+  onTestFinished(list.subscribe((state) => shown.push(`${state.status} ${listKeys(state).join()}`)));
+  await cluster.until('the list is live', () => shown.length === 1);
+  await cluster.closeNode('a', 'b', 'c');
+  await cluster.until('the list is stale', () => shown.at(-1) === 'stale 1,2');
+  shown.length = 0;
+  const command = board.with({ timeoutMs: 100 }).remove([1]);
+  for (const topic of ['a', 'b'])
+    board.live.about(topic, { limit: 5 }).optimistic(command, ({ items }) => ({ items: items.slice(1) }));
+  await cluster.until('the update is undone', () => shown.length >= 2);
+  expect(shown).toEqual(['stale 2', 'stale 1,2']);
+});
+
+it('a list searches a limited number of empty pages by itself', async () => {
+  const { board, cluster, expectShown } = await startBoard(range(1, 40));
+  await cluster.during(board.put([30, 35], 'b', null));
+  const list = renderHook(() => useLiveList(board.without, 'a', { limit: 1 }), undefined);
+  await expectShown(list, []);
+  expect(list.results.filter(({ isLoadingMore, status }) => isLoadingMore && status !== 'loading')).toEqual(
+    [],
+  );
+  list.current.loadMore();
+  await expectShown(list, [30]);
+});
+
 it('a list has few queries while rows come and go, and none after its unmount', async () => {
   const { board, cluster, connection, expectShown } = await startBoard(range(1, 8));
   const countQueries = watchQueries(connection);
@@ -132,7 +241,6 @@ it('a list continues after a page whose rows its query hides', async () => {
   const list = renderHook(() => useLiveList(board.without, 'hidden', { limit: 3 }), undefined);
   await expectShown(list, [1, 2, 3]);
   for (const keys of [
-    [1, 2, 3],
     [1, 2, 3, 7, 8, 9],
     [1, 2, 3, ...range(7, 12)],
   ]) {
@@ -226,18 +334,44 @@ it('a list fails when a filter becomes undefined', async () => {
   expect(list.current.error?.message).toContain('orders.byStatus: prefix is undefined');
 });
 
-it('a list starts over when a release has changed its index', async () => {
-  let type = Ranked;
-  const { cluster, connection, expectShown } = await start(() => ({ scores: entities(type) }));
-  const scores = ScoreClient.entities(connection, 'scores');
-  await cluster.during(Promise.all(range(1, 5).map((points) => scores.get(`${points}`).add(points))));
-  const list = renderHook(() => useLiveList(scores.ranking, { limit: 2 }), undefined);
+async function startLadders(getType: () => typeof Ladder) {
+  const started = await start(() => ({ ladders: entities(getType()) }));
+  const ladders = LadderClient.entities(started.connection, 'ladders');
+  for (const rank of range(1, 9)) {
+    await started.cluster.during(ladders.get(`${rank}`).place(rank));
+    await started.cluster.during(ladders.get('1').addRow(rank));
+  }
+  return { ...started, ladders };
+}
+
+it.each(['byRank', 'joined', 'ownRows', 'otherRows'] as const)(
+  'a list of %s reloads all its rows when a release has replaced its index',
+  async (name) => {
+    let type = Ladder;
+    const { cluster, expectShown, ladders } = await startLadders(() => type);
+    const query = name === 'byRank' ? ladders.byRank : ladders.get('1')[name];
+    const list = renderHook(() => useLiveList(query, { limit: 2 }), undefined);
+    for (const count of [2, 4]) {
+      await expectShown(list, range(1, count));
+      list.current.loadMore();
+    }
+    await expectShown(list, range(1, 6));
+    takeChanges(list);
+    type = ReversedLadder;
+    for (const id of 'abc') {
+      await cluster.closeNode(id);
+      await cluster.startNode(id);
+    }
+    await expectShown(list, range(-9, -4));
+    expect(list.results.filter(({ error }) => error)).toEqual([]);
+    expect(takeChanges(list)).toEqual([range(-9, -4).join()]);
+  },
+);
+
+it('a list fails if its query always refuses its own cursors', async () => {
+  const { cluster, expectShown, ladders } = await startLadders(() => Ladder);
+  const list = renderHook(() => useLiveList(ladders.get('1').mixed, { limit: 2 }), undefined);
   await expectShown(list, [1, 2]);
   list.current.loadMore();
-  await expectShown(list, range(1, 4));
-  await cluster.closeNode('a', 'b', 'c');
-  type = Inverted;
-  for (const id of 'abc') await cluster.startNode(id);
-  await expectShown(list, [-5, -4]);
-  expect(list.results.filter(({ error }) => error)).toEqual([]);
+  await cluster.until('the list fails', () => list.current.error?.message.includes('is not the `next`'));
 });

@@ -8,8 +8,11 @@ import type { PageRequest } from 'decoraft';
 import {
   type Cluster,
   type ConnectionStatus,
+  createLiveList,
   DecoraftError,
   getLiveQuery,
+  type ListPage,
+  type LiveListState,
   type LiveQuery,
   type LiveSnapshot,
   Secret,
@@ -26,14 +29,22 @@ import {
 } from 'react';
 import { onClusterEvent, onReset } from './cluster-events.js';
 import { Hold, isServer } from './hold.js';
-import { type ListPage, LiveList, type LiveListState, LOADING_LIST } from './live-list.js';
 import { joinEvent } from './shared-event.js';
 
-export type { LiveListState } from './live-list.js';
+export type { LiveListState } from 'decoraft/client';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 
 const LOADING = { status: 'loading' } as const;
+
+const LOADING_LIST: LiveListState<never> = {
+  items: [],
+  status: 'loading',
+  error: undefined,
+  hasMore: false,
+  isLoadingMore: false,
+  loadMore: () => undefined,
+};
 
 /**
  * Returns `{ status, value, error }` of a query, and renders again when they change. Arguments are compared
@@ -92,17 +103,14 @@ export function useLiveList<Args extends readonly [...unknown[], PageRequest], I
   ...args: NoInfer<Args>
 ): LiveListState<Item> {
   const key = JSON.stringify(args, toComparable);
-  const { getSnapshot, subscribe } = useMemo(() => {
-    const leading = args.slice(0, -1);
-    const first = args.at(-1) as PageRequest;
-    return new LiveList(first, (request) =>
-      getLiveQuery(query)(...([...leading, { ...first, ...request }] as unknown as Args)),
-    );
-  }, [query, key]);
+  const { getSnapshot, subscribe } = useMemo(() => createLiveList(query, ...args), [query, key]);
   return useSyncExternalStore(subscribe, getSnapshot, () => LOADING_LIST);
 }
 
-/** Shows a changed copy of a live query's value until the result of the command has arrived. */
+/**
+ * Shows a changed copy of a live query's value until the result of the command has arrived. A live list with the same
+ * arguments is updated as one page that has all loaded `items`.
+ */
 export type OptimisticUpdate = <Value>(query: LiveQuery<Value>, update: (value: Value) => Value) => void;
 
 export interface CommandOptions<Args extends readonly unknown[]> {

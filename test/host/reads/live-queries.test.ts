@@ -120,8 +120,8 @@ it('an optimistic update shows at once, never counts twice, and is corrected by 
   query.optimistic(counter.add(1), (value) => value + 10);
   await world.until('the correction', () => query.current === 2);
   query.optimistic(Promise.reject(new Error('refused')), (value) => value + 1);
-  await world.until('the rollback', () => query.current === 2);
-  expect(values).toEqual([0, 1, 11, 2, 3, 2]);
+  await world.until('the rollback, and then the result of the node', () => values.length >= 7);
+  expect(values).toEqual([0, 1, 11, 2, 3, 2, 2]);
 });
 
 it('live queries of the configuration follow members, sessions and limits', async () => {

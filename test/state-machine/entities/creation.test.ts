@@ -148,7 +148,12 @@ describe('a late message', () => {
   function sendAs(log: SharedLog, user: string, method: string, count: number): unknown[] {
     log.principal = { ...toUser(user), quotas: QUOTAS };
     log.openSession();
-    return [...new Set(Array.from({ length: count }, () => log.call(`clerks.${method}`, 'a')))];
+    const outcomes = new Set<unknown>();
+    for (let left = count; left > 0; left--) {
+      log.replica.quotas.beginTurn(user);
+      outcomes.add(log.call(`clerks.${method}`, 'a'));
+    }
+    return [...outcomes];
   }
 
   it('is a dead letter that an operator can retry', () => {

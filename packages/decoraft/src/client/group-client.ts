@@ -1,4 +1,12 @@
-import { ByteWriter, DecoraftError, getDetail, type Logger, type Resolvers } from '../base/index.js';
+import {
+  backoff,
+  ByteWriter,
+  DecoraftError,
+  getDetail,
+  type Logger,
+  type Resolvers,
+  sleep,
+} from '../base/index.js';
 import {
   checkIndexRange,
   type ChildGroup,
@@ -10,6 +18,7 @@ import {
   GROUP_METHOD,
   groupServiceName,
   hasSlot,
+  haveSameIndex,
   type IndexPage,
   type IndexRange,
   LIST_KEYS,
@@ -25,7 +34,7 @@ import { CommandExecutor, type CommandExecutorOptions } from './commands/command
 import { settleWith } from './connection/call-tracker.js';
 import type { CallTarget, KeyRouter, MachineCall } from './connection/group-call.js';
 import type { NodeRouter } from './connection/nodes.js';
-import type { CallOptions } from './connection/options.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
 import { type QueueSource, waitForMessages } from './message-wait.js';
@@ -35,6 +44,8 @@ import { LiveStream } from './reads/live-stream.js';
 import { QueryExecutor } from './reads/query-executor.js';
 
 const CHILDREN = methodId(GROUP_METHOD.children);
+/** The pauses while the parts of a split group have different releases of an index. */
+const SWITCH_BACKOFF = { baseMs: 20, maxMs: 250 } as const;
 
 export interface GroupClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
   readonly logger: Logger;
@@ -174,10 +185,23 @@ export class GroupClient {
     return [...new Set([own, ...others].flat())].toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
   }
 
+  /** The parts of a split group switch to a new index within moments of each other. This waits until they agree. */
   async #readPage(call: MachineCall, options: CallOptions): Promise<IndexPage> {
     // A copy, because the caller may change the range before the children are called.
     const range = decodeValue(encodeValue(getIndexRange(call))) as IndexRange;
-    return mergePages(await this.#readParts({ ...call, args: [range] }, options), range, decodeValue);
+    const ownCall = { ...call, args: [range] };
+    const { clock, random } = this.#options.ports;
+    const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+    let parts = await this.#readParts(ownCall, options);
+    for (let number = 0; !haveSameIndex(parts); number++) {
+      const delayMs = backoff(number, SWITCH_BACKOFF, random);
+      const timeoutMs = deadlineMs - clock.monotonicMs() - delayMs;
+      // A shorter attempt could time out, and its error would hide the reason.
+      if (timeoutMs < SWITCH_BACKOFF.baseMs) break;
+      await sleep(clock, delayMs, options.signal);
+      parts = await this.#readParts(ownCall, { ...options, timeoutMs });
+    }
+    return mergePages(parts, range, decodeValue);
   }
 
   async #readParts(call: MachineCall, options: CallOptions): Promise<readonly PartPage[]> {

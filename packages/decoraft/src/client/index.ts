@@ -14,7 +14,8 @@
  *   `login.ts` opens all channels for one user, with the tokens of `token-source.ts`.
  * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
  *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
- * - `reads/`: queries, and one stream for all live queries. `live-pages.ts` merges those of an index.
+ * - `reads/`: queries, and one stream for all live queries. `live-pages.ts` merges those of an index, and
+ *   `live-list.ts` joins pages into a list. `guess.ts` has the optimistic updates of queries and lists.
  * - `events/`: `event-dispatcher.ts` serves many subscriptions from one event stream.
  *
  * The other files at the top are public classes:
@@ -48,8 +49,10 @@ export { ResumingWatcher, type WatchedEvents, type WatchedState } from './events
 export type { MachineCall } from './connection/group-call.js';
 export { DEFAULT_WINDOW, type InFlightLimits, type PendingLimits } from './commands/in-flight-window.js';
 export type { ClientHandler, ClientRequest, Interceptor } from './connection/interceptors.js';
+export type { ListPage, LiveList, LiveListState } from './reads/live-list.js';
 export type { LiveQueries, LiveQuery, LiveSnapshot } from './reads/live-query.js';
 export {
+  createLiveList,
   type ErrorGuard,
   errorGuard,
   findCluster,

@@ -1,4 +1,4 @@
-import { assertSameCopy, DecoraftError } from '../base/index.js';
+import { assertSameCopy, DecoraftError, type PageRequest } from '../base/index.js';
 import {
   type Consistency,
   getStrongerConsistency,
@@ -16,6 +16,7 @@ import { checkMachineName, type MachineCall } from './connection/group-call.js';
 import type { CallOptions } from './connection/options.js';
 import { EntityClients } from './entity-clients.js';
 import type { Subscription, Unsubscribe } from './events/subscription.js';
+import { type ListPage, type LiveList, PagedList, type PageQuery } from './reads/live-list.js';
 import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 
 /** A method of a generated client, bound to that client. */
@@ -58,6 +59,23 @@ export function getLiveQuery<Args extends readonly unknown[], Value>(
     'InvalidArgument',
     `${operation || 'the function'} is not a @qry of a generated client; pass one such as boards.get`,
   );
+}
+
+/**
+ * Returns a live list that grows page by page, and neither loses nor repeats items at the borders of its pages. For
+ * bindings to frameworks; React has `useLiveList`.
+ *
+ * @param query An `@index`, or a query that passes its last argument on to a page of a table or index.
+ * @param args The last one has the `limit`: the number of items that are loaded at first, and by each `loadMore()`.
+ * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
+ */
+export function createLiveList<Args extends readonly [...unknown[], PageRequest], Item>(
+  query: (...args: Args) => Promise<ListPage<Item>>,
+  ...args: NoInfer<Args>
+): LiveList<Item> {
+  const getQuery = getLiveQuery(query) as unknown as (...args: unknown[]) => PageQuery<Item>;
+  const first = args.at(-1) as PageRequest;
+  return new PagedList(first, (request) => getQuery(...args.slice(0, -1), { ...first, ...request }));
 }
 
 /**

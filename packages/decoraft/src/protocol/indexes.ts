@@ -105,6 +105,11 @@ export interface PartPage {
   readonly children: readonly ChildGroup[];
 }
 
+/** False while only some parts of a split group have switched to a release that replaces the index. */
+export function haveSameIndex(parts: readonly PartPage[]): boolean {
+  return parts.every(({ id }) => id === parts[0]!.id);
+}
+
 export function isIndex({ parameters }: Pick<Operation, 'parameters'>): boolean {
   return parameters[0]?.name === INDEX_RANGE;
 }
@@ -136,7 +141,7 @@ export function mergePages(
   { allowIncomplete, count, limit, reverse }: IndexRange,
   decode: (value: Uint8Array) => unknown,
 ): IndexPage {
-  if (parts.some(({ id }) => id !== parts[0]!.id))
+  if (!haveSameIndex(parts))
     throw createBuildingError('a change of the index has not reached all parts of the split group');
   const isIncomplete = parts.some((part) => part.isIncomplete);
   if (isIncomplete && !allowIncomplete) {

@@ -2,7 +2,7 @@
  * The pages of tables and of indexes over entities. A cursor is a position in the order of a list, not a row: it
  * stays valid when its row is deleted. One cursor ends a page (`through`) and starts the following one (`after`).
  */
-import { DecoraftError, type PageRequest, type RowKey } from '../base/index.js';
+import { DecoraftError, getDetail, type PageRequest, type RowKey } from '../base/index.js';
 
 /** A page ends with the item that reaches this size, even before its limit. */
 export const MAX_PAGE_BYTES = 1_000_000;
@@ -26,6 +26,11 @@ export function parseCursors(
   place: string,
 ): { readonly after: RowKey | undefined; readonly through: RowKey | undefined } {
   return { after: parseCursor(order, after, place), through: parseCursor(order, through, place) };
+}
+
+/** Whether a call has failed in {@link parseCursors}. The error of a table arrives within the rejection of its query. */
+export function isInvalidCursor(thrown: unknown): boolean {
+  return (getDetail(thrown, 'isInvalidCursor') ?? Object(getDetail(thrown, 'data')).isInvalidCursor) === true;
 }
 
 function parseCursor(order: string, cursor: unknown, place: string): RowKey | undefined {

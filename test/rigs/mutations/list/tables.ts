@@ -154,7 +154,7 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: a live list shows a page that has outgrown its limit',
-    file: 'packages/react/src/live-list.ts',
+    file: 'packages/decoraft/src/client/reads/live-list.ts',
     find: 'if (value && isComplete(page, value)) page.complete = value;',
     replace: 'if (value) page.complete = value;',
     test: 'test/web/live-list.test.ts',

@@ -1,7 +1,9 @@
 import { DecoraftError, onAbort } from '../../base/index.js';
+import { canonicalKey } from '../../protocol/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { MachineCall } from '../connection/group-call.js';
 import { type CallOptions, encodeUser } from '../connection/options.js';
+import type { OptimisticListener } from './guess.js';
 import { type LiveSink, LiveStore, type RunningQuery } from './live-query.js';
 
 /** How many queries without a subscriber keep their last value. */
@@ -22,6 +24,8 @@ export class LiveCache {
   readonly #idle = new Map<string, LiveStore>();
   /** Unlike {@link #active}, this also has a store that was evicted and replaced before it got a subscriber. */
   readonly #subscribed = new Set<LiveStore>();
+  /** The live lists with subscribers, and the result of {@link toListKey} for each. */
+  readonly #lists = new Map<OptimisticListener, string>();
   readonly #signalIds = new WeakMap<AbortSignal, number>();
   #lastSignalId = 0;
   #generation = 0;
@@ -51,7 +55,7 @@ export class LiveCache {
     return (
       this.#active.get(key) ??
       this.#idle.get(key) ??
-      this.#create(key, { ...call, args: decodeValue(encodeValue(args)) as unknown[] }, signal, intercept)
+      this.#create(key, { ...call, args: decodeValue(encodeValue(args)) as unknown[] }, options, intercept)
     );
   }
 
@@ -65,7 +69,8 @@ export class LiveCache {
     for (const store of Array.from(this.#subscribed)) store.restart();
   }
 
-  #create(key: string, call: MachineCall, signal: AbortSignal | undefined, intercept: Intercept): LiveStore {
+  #create(key: string, call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
+    const { signal } = options;
     let running: RunningQuery | undefined;
     /** A new array for each period with subscribers. */
     let cleanUps: (() => void)[] = [];
@@ -96,9 +101,26 @@ export class LiveCache {
         if (own === cleanUps) store.receive({ status: 'failed', error: DecoraftError.from(thrown) });
       });
     };
-    const refresh = (): void => running?.refresh();
-    const store: LiveStore = new LiveStore({ start, stop, refresh, getGeneration: this.#getGeneration });
+    const store: LiveStore = new LiveStore({
+      start,
+      stop,
+      refresh: () => running?.refresh(),
+      getGeneration: this.#getGeneration,
+      updateLists: (command, update) => {
+        const own = toListKey(call, options);
+        for (const [listener, other] of Array.from(this.#lists)) if (other === own) listener(command, update);
+      },
+      addList: (listener) => {
+        this.#lists.set(listener, toListKey(call, options));
+        return () => void this.#lists.delete(listener);
+      },
+    });
     stop();
     return store;
   }
+}
+
+/** Ignores the order of properties, because an optimistic update often repeats the arguments in another component. */
+function toListKey({ args, machine, name }: MachineCall, options: CallOptions): string {
+  return canonicalKey([machine, name, args, encodeUser(options)]);
 }

@@ -1,4 +1,5 @@
 import { type DecoraftError, Listeners } from '../../base/index.js';
+import { Guess, type OptimisticListener } from './guess.js';
 
 /**
  * The state of a live query. Immutable: every change creates a new object.
@@ -29,11 +30,13 @@ export interface LiveQuery<Value> extends AsyncIterable<Value> {
   readonly subscribe: (listener: (snapshot: LiveSnapshot<Value>) => void) => () => void;
   /**
    * Shows `update(value)` until `command` has settled and a node has sent the value after it. Other values
-   * are held back until then, so that no change is shown twice. Does nothing unless the query runs and has a
-   * value.
+   * are held back until then, so that no change is shown twice. If the command fails, its update is undone at once.
+   * Does nothing unless the query runs and has a value.
+   *
+   * Also updates each live list of the same query and arguments, as one page that has all loaded `items`.
    *
    * @param command A command on the same connection.
-   * @param update Returns a changed copy.
+   * @param update Returns a changed copy. May be called several times.
    */
   optimistic(command: Promise<unknown>, update: (value: Value) => Value): void;
 }
@@ -59,6 +62,10 @@ export interface LiveSource extends RunningQuery {
   start(): void;
   /** Returns a number that changes with the user or the cluster. */
   getGeneration(): number;
+  /** Passes an optimistic update to the live lists with the same call. */
+  readonly updateLists: OptimisticListener;
+  /** Registers such a list. Returns a function that removes it. */
+  addList(listener: OptimisticListener): () => void;
 }
 
 type Snapshot = LiveSnapshot<unknown>;
@@ -70,8 +77,9 @@ export class LiveStore implements LiveQuery<unknown> {
   #snapshot: Snapshot = { status: 'loading' };
   /** The last result from a node. */
   #confirmed = this.#snapshot;
-  /** The number of unsettled commands with an optimistic update. */
-  #pending = 0;
+  /** Set while the snapshot shows optimistic updates. */
+  #guess: Guess<unknown> | undefined;
+  #isRefreshing = false;
   /** Why the query has ended for good. */
   #end: DecoraftError | undefined;
   /** The generation of the values above. */
@@ -84,6 +92,11 @@ export class LiveStore implements LiveQuery<unknown> {
 
   get current(): unknown {
     return this.getSnapshot().value;
+  }
+
+  /** Whether the snapshot is older than the last call of {@link refresh}. */
+  get isRefreshing(): boolean {
+    return this.#isRefreshing;
   }
 
   readonly getSnapshot = (): Snapshot => {
@@ -100,6 +113,7 @@ export class LiveStore implements LiveQuery<unknown> {
       stop();
       if (!wasRunning || this.#listeners.size > 0) return;
       this.#source.stop();
+      this.#guess = undefined;
       // Errors are not cached: the next subscriber tries again.
       if (this.#confirmed.error) this.#confirmed = { status: 'loading' };
       this.#snapshot = this.#confirmed;
@@ -108,21 +122,24 @@ export class LiveStore implements LiveQuery<unknown> {
   };
 
   optimistic(command: Promise<unknown>, update: (value: unknown) => unknown): void {
+    this.#source.updateLists(command, update);
     const { status, value } = this.getSnapshot();
     if (status === 'loading' || status === 'failed' || this.#listeners.size === 0) return;
-    const expected = update(value);
-    this.#pending++;
-    const generation = this.#generation;
-    const settle = (): void => {
-      if (generation !== this.#generation || --this.#pending > 0) return;
-      this.#source.refresh();
-    };
-    command.then(settle, () => {
-      settle();
-      // Without a connection, no result would correct the value.
-      if (this.#snapshot.status === 'stale') this.#show({ status: 'stale', value: this.#confirmed.value });
-    });
-    this.#show({ status, value: expected });
+    const guess: Guess<unknown> = this.#guess ?? new Guess(value, () => this.#settle(guess));
+    guess.add(command, update);
+    this.#guess = guess;
+    this.#show({ status, value: guess.value });
+  }
+
+  /** See {@link LiveSource.addList}. Does not start the query. */
+  addList(listener: OptimisticListener): () => void {
+    return this.#source.addList(listener);
+  }
+
+  /** See {@link RunningQuery.refresh}. */
+  refresh(): void {
+    this.#isRefreshing = true;
+    this.#source.refresh();
   }
 
   [Symbol.asyncIterator](): AsyncIterator<unknown, undefined> {
@@ -156,7 +173,9 @@ export class LiveStore implements LiveQuery<unknown> {
 
   receive(snapshot: Snapshot): void {
     this.#confirmed = snapshot;
-    if (this.#pending === 0 || snapshot.error) this.#show(snapshot);
+    this.#isRefreshing = false;
+    if (!this.#guess?.isPending) this.#guess = undefined;
+    if (!this.#guess || snapshot.error) this.#show(snapshot);
   }
 
   markStale(): void {
@@ -167,6 +186,7 @@ export class LiveStore implements LiveQuery<unknown> {
   /** Ends all loops. A query without a value fails with `error`. */
   end(error: DecoraftError): void {
     this.#end = error;
+    this.#guess = undefined;
     const { status, value } = this.#confirmed;
     this.#confirmed =
       status === 'live' || status === 'stale' ? { status: 'stale', value } : { status: 'failed', error };
@@ -182,13 +202,21 @@ export class LiveStore implements LiveQuery<unknown> {
     this.#listeners.emit();
   }
 
+  #settle(guess: Guess<unknown>): void {
+    const { status, value } = this.getSnapshot();
+    if (guess !== this.#guess) return;
+    if (!guess.isPending) this.refresh();
+    const hasValue = status === 'live' || status === 'stale';
+    if (hasValue && value !== guess.value) this.#show({ status, value: guess.value });
+  }
+
   #dropOutdated(): void {
     const generation = this.#source.getGeneration();
     if (generation === this.#generation) return;
     this.#generation = generation;
     this.#confirmed = this.#end ? { status: 'failed', error: this.#end } : { status: 'loading' };
     this.#snapshot = this.#confirmed;
-    this.#pending = 0;
+    this.#guess = undefined;
   }
 
   #show(snapshot: Snapshot): void {

@@ -91,8 +91,8 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
 
   page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<Item> {
     const { base, kind, place } = this;
-    // All cursors of this order begin with its ID. A cursor of another list is a mistake, and is refused.
-    const orderId = hash128(new TextEncoder().encode(place)).slice(0, 8);
+    // All cursors of this order begin with its ID. A cursor of another list, or of a replaced index, is refused.
+    const orderId = hash128(new TextEncoder().encode(place + base)).slice(0, 8);
     checkSelection(place, range, PAGE_OPTIONS[kind]);
     const selected = toRowRange(this, range, parseCursors(orderId, range, place));
     const items: Item[] = [];

@@ -5,15 +5,24 @@
  *
  * The borders change when the user loads more, when a pinned page outgrows its limit, and when one becomes empty.
  * The list keeps showing the old pages until all new ones have arrived.
+ *
+ * An optimistic update changes the list as a whole, because a client cannot tell to which page a new row belongs. The
+ * list shows that guess until all pages have a result from after the command.
  */
-import type { PageRequest } from 'decoraft';
-import { DecoraftError, type LiveQuery, type LiveSnapshot } from 'decoraft/client';
+import { DecoraftError, Listeners, type PageRequest } from '../../base/index.js';
+import { isInvalidCursor } from '../../protocol/index.js';
+import { Guess, type OptimisticListener } from './guess.js';
+import type { LiveSnapshot, LiveStore } from './live-query.js';
 
 /** The largest limit that tables and indexes accept. */
 const MAX_LIMIT = 1_000;
+/** A filter can make a page short or empty. One load then adds up to this many pages to find its items. */
+const MAX_SHORT_PAGES = 25;
+/** After this many reloads in a row, the cause is not a release: the query refuses its own cursors. */
+const MAX_RELOADS = 5;
 
 const THROUGH_IGNORED =
-  'useLiveList: the query ignores the option `through`; pass its whole PageRequest on, as in this.rows.page({ ...page })';
+  'the query of a live list ignores the option `through`; pass its whole PageRequest on, as in this.rows.page({ ...page })';
 
 /** The result of an `@index`, or of a query that returns a `page` of a table. */
 export interface ListPage<Item> {
@@ -28,48 +37,54 @@ export interface LiveListState<Item> {
   readonly status: LiveSnapshot<unknown>['status'];
   /** Set while `failed`. */
   readonly error: DecoraftError | undefined;
-  /** Whether further items follow the last one. */
+  /** Whether further items may follow the last one. */
   readonly hasMore: boolean;
-  /** True from a call of {@link loadMore} until its items are shown. */
+  /** True from a call of {@link loadMore} until its items are shown, and while the list continues after a short page. */
   readonly isLoadingMore: boolean;
   /** Appends the next `limit` items. Does nothing without {@link hasMore}, or while {@link isLoadingMore}. */
   readonly loadMore: () => void;
 }
 
-export const LOADING_LIST: LiveListState<never> = {
-  items: [],
-  status: 'loading',
-  error: undefined,
-  hasMore: false,
-  isLoadingMore: false,
-  loadMore: () => undefined,
-};
+/** A list of live pages, from `createLiveList`. Its queries run while it has a subscriber. */
+export interface LiveList<Item> {
+  /** Returns the same object until the list changes. */
+  readonly getSnapshot: () => LiveListState<Item>;
+  /** Calls `listener` after every later change of the snapshot. Returns a function that unsubscribes. */
+  readonly subscribe: (listener: (snapshot: LiveListState<Item>) => void) => () => void;
+}
+
+/** The live query of one page. */
+export interface PageQuery<Item> extends Pick<
+  LiveStore,
+  'addList' | 'isRefreshing' | 'refresh' | 'subscribe'
+> {
+  readonly getSnapshot: () => LiveSnapshot<ListPage<Item>>;
+}
 
 interface Page<Item> {
   /**
-   * - `last`: has the limit of the user, and may end anywhere.
+   * - `last`: may end anywhere. It has the limit of the user, unless it has grown to keep an item in view.
    * - `pinned`: must have all items between its cursors. Its limit leaves room to grow.
    * - `halved`: replaces a pinned page that has outgrown its limit. Its `next` marks the middle, where it is divided.
    * - `probe`: ends where it starts, so it must be empty. It shows whether the user's query passes `through` on.
    */
   readonly kind: 'last' | 'pinned' | 'halved' | 'probe';
   readonly request: PageRequest;
-  readonly query: LiveQuery<ListPage<Item>>;
+  readonly query: PageQuery<Item>;
   /** The last result that had all items of the page. */
   complete: ListPage<Item> | undefined;
   /**
-   * Whether the page joins its successor when it is empty. False for a new half of a page, until it has had an item.
+   * Whether the page joins its successor when it is empty. False until it, or a page that it joins, has had an item.
    * An index, or a query that filters its rows, can return an empty page with a `next`. Such a page would otherwise
    * be divided and joined forever.
    */
   mayJoin: boolean;
 }
 
-/** An external store for `useSyncExternalStore`. Its queries run while it has a subscriber. */
-export class LiveList<Item> {
+export class PagedList<Item> implements LiveList<Item> {
   readonly #request: PageRequest;
-  readonly #getQuery: (request: PageRequest) => LiveQuery<ListPage<Item>>;
-  readonly #listeners = new Set<() => void>();
+  readonly #getQuery: (request: PageRequest) => PageQuery<Item>;
+  readonly #listeners = new Listeners();
   readonly #subscriptions = new Map<Page<Item>, () => void>();
   /** The pages whose items the state has. */
   #shown: readonly Page<Item>[];
@@ -82,15 +97,23 @@ export class LiveList<Item> {
   /** Set if the probe was not empty. The list then keeps its first page, and loads no other. */
   #probeError: DecoraftError | undefined;
   #isUpdating = false;
-  #state: LiveListState<Item> = LOADING_LIST;
+  /** The wanted pages grow until they have this many items. Returns to 0 when they are shown. */
+  #minCount: number;
+  /** The number of reloads since all wanted pages were last live. */
+  #reloadCount = 0;
+  /** While this is set, the state has its items in place of those of {@link #shown}. */
+  #guess: Guess<ListPage<Item>> | undefined;
+  #stopGuessing: (() => void) | undefined;
+  #state: LiveListState<Item>;
 
   /** @param request Selects the first page. */
-  constructor(request: PageRequest, getQuery: (request: PageRequest) => LiveQuery<ListPage<Item>>) {
+  constructor(request: PageRequest, getQuery: (request: PageRequest) => PageQuery<Item>) {
     this.#request = request;
     this.#getQuery = getQuery;
+    this.#minCount = request.limit;
     this.#wanted = [this.#createLastPage(request.after)];
     this.#shown = this.#wanted;
-    this.#publish();
+    this.#state = this.#computeState([]);
   }
 
   readonly getSnapshot = (): LiveListState<Item> => {
@@ -99,11 +122,17 @@ export class LiveList<Item> {
     return this.#state;
   };
 
-  readonly subscribe = (listener: () => void): (() => void) => {
-    this.#listeners.add(listener);
+  readonly subscribe = (listener: (snapshot: LiveListState<Item>) => void): (() => void) => {
+    const stop = this.#listeners.add(() => listener(this.#state));
+    this.#stopGuessing ??= this.#getQuery(this.#request).addList(this.#addGuess);
     this.#update();
     return () => {
-      this.#listeners.delete(listener);
+      stop();
+      if (this.#listeners.size === 0) {
+        this.#stopGuessing?.();
+        this.#stopGuessing = undefined;
+        this.#guess = undefined;
+      }
       this.#update();
     };
   };
@@ -111,8 +140,28 @@ export class LiveList<Item> {
   readonly #loadMore = (): void => {
     if (!this.#state.hasMore || this.#more !== 'idle' || this.#probeError) return;
     this.#more = 'requested';
+    this.#minCount = this.#state.items.length + this.#request.limit;
     this.#update();
   };
+
+  readonly #addGuess: OptimisticListener = (command, update) => {
+    if (this.#getShownStatus() === 'loading' || this.#findError(this.#shown)) return;
+    const guess: Guess<ListPage<Item>> =
+      this.#guess ?? new Guess(this.#joinShown(), () => this.#settle(guess));
+    guess.add(command, (page) => update(page) as ListPage<Item>);
+    this.#guess = guess;
+    this.#publish();
+  };
+
+  #settle(guess: Guess<ListPage<Item>>): void {
+    if (guess !== this.#guess) return;
+    if (!guess.isPending) {
+      // An insertion into a full last page would push a row out of view, perhaps the new one.
+      this.#minCount = Math.max(this.#minCount, guess.value.items.length);
+      for (const { query } of this.#subscriptions.keys()) query.refresh();
+    }
+    this.#update();
+  }
 
   /** Runs after each change of a page. */
   #update(): void {
@@ -124,15 +173,25 @@ export class LiveList<Item> {
       // A new page can be live at once, if another component shows it too.
       do this.#syncSubscriptions();
       while (this.#moveBorder());
-      if (this.#wanted.every((page) => isLiveAndComplete(page))) {
-        this.#shown = this.#wanted;
-        if (this.#more === 'loading') this.#more = 'idle';
-        this.#syncSubscriptions();
-      }
+      if (!this.#guess?.isPending) this.#showWhenReady();
     } finally {
       this.#isUpdating = false;
     }
     this.#publish();
+  }
+
+  #showWhenReady(): void {
+    if (this.#wanted.every((page) => isLiveAndComplete(page))) {
+      this.#shown = this.#wanted;
+      this.#guess = undefined;
+      this.#minCount = 0;
+      this.#reloadCount = 0;
+      if (this.#more === 'loading') this.#more = 'idle';
+      this.#syncSubscriptions();
+    } else if (this.#findError(this.#wanted) && this.#shown.every((page) => isLiveAndComplete(page))) {
+      // A further page that cannot be loaded must not keep the guess forever.
+      this.#guess = undefined;
+    }
   }
 
   /** Whether a page has lost its value, because the user or the cluster has changed. */
@@ -145,6 +204,20 @@ export class LiveList<Item> {
     this.#wanted = [this.#createLastPage(this.#request.after)];
     this.#shown = this.#wanted;
     this.#more = 'idle';
+    this.#guess = undefined;
+    this.#minCount = this.#request.limit;
+    this.#reloadCount = 0;
+  }
+
+  /** Loads as many items again as the list has, with new cursors. The old items stay in view meanwhile. */
+  #reload(): void {
+    const first = this.#createLastPage(this.#request.after);
+    if (this.#more === 'requested') this.#more = 'loading';
+    this.#minCount = Math.max(this.#minCount, this.#state.items.length, this.#request.limit);
+    this.#reloadCount += 1;
+    this.#wanted = [first];
+    // The first page may be running already, and still have a `next` from before the release.
+    first.query.refresh();
   }
 
   #syncSubscriptions(): void {
@@ -165,7 +238,7 @@ export class LiveList<Item> {
   /** Makes the first change that the wanted pages need. Returns whether there was one. */
   #moveBorder(): boolean {
     if (this.#wanted.some((page) => this.#hasOutdatedCursor(page))) {
-      this.#wanted = [this.#createLastPage(this.#request.after)];
+      this.#reload();
       return true;
     }
     // Without `through`, a pinned page never ends at its border, and would be divided until it has read the whole table.
@@ -173,10 +246,10 @@ export class LiveList<Item> {
     if (probe) return this.#finishProbe(probe);
     for (const [at, page] of this.#wanted.entries()) {
       const { status, value } = page.query.getSnapshot();
-      if (status !== 'live') continue;
+      if (status !== 'live' || page.query.isRefreshing) continue;
       if (value.items.length > 0) page.mayJoin = true;
       const following = this.#wanted[at + 1];
-      if (!following) return this.#appendPage(page, value);
+      if (!following) return this.#extend(page, value);
       if (value.next !== undefined && !isComplete(page, value)) {
         this.#wanted = this.#wanted.toSpliced(at, 1, ...this.#divide(page, value.next, value.items.length));
         return true;
@@ -184,28 +257,47 @@ export class LiveList<Item> {
       // An empty page joins its successor, so that the number of queries stays small. It never joins the last page:
       // rows that the query hides would count towards the limit of that page, and push visible rows out.
       if (value.items.length === 0 && page.mayJoin && following.kind !== 'last') {
-        this.#wanted = this.#wanted.toSpliced(
-          at,
-          2,
-          this.#createPinnedPage(page.request.after, following.request.through),
-        );
+        const joined = this.#createPinnedPage(page.request.after, following.request.through);
+        joined.mayJoin = following.mayJoin;
+        this.#wanted = this.#wanted.toSpliced(at, 2, joined);
         return true;
       }
     }
     return false;
   }
 
-  /** If the user has requested more, pins the last page and adds a new one. Returns whether it has done so. */
-  #appendPage(last: Page<Item>, { next }: ListPage<Item>): boolean {
-    if (this.#more !== 'requested') return false;
-    this.#more = 'loading';
-    if (next === undefined) return false;
+  /** Loads further items if the user or {@link #minCount} needs them. Returns whether it has done so. */
+  #extend(last: Page<Item>, { items, next }: ListPage<Item>): boolean {
+    const isRequested = this.#more === 'requested';
+    if (isRequested) this.#more = 'loading';
+    const missingCount = this.#countMissing();
+    if (next === undefined || this.#probeError || (!isRequested && missingCount <= 0)) return false;
+    const limit = last.request.limit + missingCount;
+    const isShort = items.length < last.request.limit;
+    if (isShort && this.#wanted.length >= this.#shown.length + MAX_SHORT_PAGES) return false;
+    if (isShort) this.#more = 'loading';
+    const canGrow = !isRequested && !isShort && missingCount < this.#request.limit && limit <= this.#maxLimit;
+    if (canGrow) this.#wanted = this.#wanted.with(-1, this.#createPage('last', { ...last.request, limit }));
+    else this.#appendPage(last, next);
+    return true;
+  }
+
+  /** Returns how many items the wanted pages lack for {@link #minCount}; 0 until all pages have arrived. */
+  #countMissing(): number {
+    if (!this.#wanted.every((page) => isLiveAndComplete(page))) return 0;
+    return this.#wanted.reduce(
+      (left, { query }) => left - query.getSnapshot().value!.items.length,
+      this.#minCount,
+    );
+  }
+
+  /** Pins the last page, and adds a new one. */
+  #appendPage(last: Page<Item>, next: string): void {
     const pinned = this.#createPinnedPage(last.request.after, next);
     const probes = this.#isProbed
       ? []
       : [this.#createPage('probe', { after: next, through: next, limit: 1 })];
     this.#wanted = [...this.#wanted.slice(0, -1), pinned, ...probes, this.#createLastPage(next)];
-    return true;
   }
 
   /** Removes the probe when its result has arrived. Returns whether it has done so. */
@@ -229,12 +321,7 @@ export class LiveList<Item> {
       const limit = itemCount > 0 ? Math.max(1, Math.floor(itemCount / 2)) : this.#request.limit;
       return [this.#createPage('halved', { ...request, limit })];
     }
-    const halves = [
-      this.#createPinnedPage(request.after, next),
-      this.#createPinnedPage(next, request.through),
-    ];
-    for (const half of halves) half.mayJoin = false;
-    return halves;
+    return [this.#createPinnedPage(request.after, next), this.#createPinnedPage(next, request.through)];
   }
 
   #createLastPage(after: string | undefined): Page<Item> {
@@ -243,44 +330,58 @@ export class LiveList<Item> {
   }
 
   #createPinnedPage(after: string | undefined, through: string | undefined): Page<Item> {
-    return this.#createPage('pinned', {
-      after,
-      through,
-      limit: Math.min(2 * this.#request.limit, MAX_LIMIT),
-    });
+    return this.#createPage('pinned', { after, through, limit: this.#maxLimit });
+  }
+
+  get #maxLimit(): number {
+    return Math.min(2 * this.#request.limit, MAX_LIMIT);
   }
 
   #createPage(kind: Page<Item>['kind'], request: PageRequest): Page<Item> {
-    return { kind, request, query: this.#getQuery(request), complete: undefined, mayJoin: true };
+    return { kind, request, query: this.#getQuery(request), complete: undefined, mayJoin: false };
   }
 
-  /** Whether a release has changed the index since this list chose a border of the page. It starts over then. */
+  /** Whether a release has changed the index since this list chose a border of the page. It reloads then. */
   #hasOutdatedCursor({ query, request }: Page<Item>): boolean {
     const hasOwnCursor = request.after !== this.#request.after || request.through !== this.#request.through;
-    return hasOwnCursor && Object(query.getSnapshot().error?.data).isInvalidCursor === true;
+    return hasOwnCursor && this.#reloadCount < MAX_RELOADS && isInvalidCursor(query.getSnapshot().error);
   }
 
   /** Computes the state, and notifies the listeners if it has changed. */
   #publish(): void {
+    const before = this.#state;
+    const state = this.#computeState(before.items);
+    if (haveSameElements(Object.values(state), Object.values(before))) return;
+    this.#state = state;
+    this.#listeners.emit();
+  }
+
+  #computeState(itemsBefore: readonly Item[]): LiveListState<Item> {
     for (const page of this.#shown) {
       const { value } = page.query.getSnapshot();
       if (value && isComplete(page, value)) page.complete = value;
     }
-    const before = this.#state;
     const shownError = this.#findError(this.#shown);
     const error = shownError ?? this.#probeError ?? this.#findError(this.#wanted);
-    const items = shownError ? [] : this.#shown.flatMap(({ complete }) => complete?.items ?? []);
-    const state: LiveListState<Item> = {
-      items: haveSameElements(items, before.items) ? before.items : items,
-      status: error ? 'failed' : this.#getShownStatus(),
+    const items = shownError ? [] : (this.#guess?.value ?? this.#joinShown()).items;
+    const isSearching = items.length === 0 && this.#more === 'loading';
+    const status = isSearching ? 'loading' : this.#getShownStatus();
+    return {
+      items: haveSameElements(items, itemsBefore) ? itemsBefore : items,
+      status: error ? 'failed' : status,
       error,
       hasMore: !shownError && this.#shown.at(-1)?.complete?.next !== undefined,
       isLoadingMore: this.#more !== 'idle' && !error,
       loadMore: this.#loadMore,
     };
-    if (haveSameElements(Object.values(state), Object.values(before))) return;
-    this.#state = state;
-    for (const listener of this.#listeners) listener();
+  }
+
+  /** Returns the shown pages as one. Its other properties, such as `next`, are those of the last page. */
+  #joinShown(): ListPage<Item> {
+    return {
+      ...this.#shown.at(-1)!.complete,
+      items: this.#shown.flatMap(({ complete }) => complete?.items ?? []),
+    };
   }
 
   #findError(pages: readonly Page<Item>[]): DecoraftError | undefined {
@@ -301,7 +402,7 @@ function isComplete<Item>({ kind, request }: Page<Item>, { next }: ListPage<Item
 
 function isLiveAndComplete<Item>(page: Page<Item>): boolean {
   const { status, value } = page.query.getSnapshot();
-  return status === 'live' && isComplete(page, value);
+  return status === 'live' && !page.query.isRefreshing && isComplete(page, value);
 }
 
 function haveSameElements(one: readonly unknown[], other: readonly unknown[]): boolean {
