@@ -84,8 +84,8 @@ describe('a table of customers', () => {
   });
 });
 
-it('reports an index that is being built, and an entity that cannot wake', async () => {
-  class Picky extends Ranked {
+it('reports an entity that cannot wake', async () => {
+  class Picky extends Score {
     override migrate({ points }: { points: number[] }): object {
       if (points[0] === 1) throw new Error('too low');
       return {};
@@ -96,18 +96,10 @@ it('reports an index that is being built, and an entity that cannot wake', async
   log.deploy(Score);
   for (let at = 1; at <= 125; at++) log.call('add', `s${at}`, at);
   log.deploy(Picky);
-  const { scan } = await read(log, { index: 'ranking' });
-  expect(scan).toMatchObject({ indexes: ['ranking'], error: expect.stringContaining('is being built') });
   expect((await read(log, { search: '125' })).rows).toMatchObject([
     { values: { key: 's1', problem: expect.stringContaining('too low') } },
     { values: { key: 's125' } },
   ]);
-  while (log.replica.indexes.isBuilding) {
-    log.timeMs = Math.max(log.timeMs, log.replica.nextDueMs);
-    log.append({ kind: 'advance-time' });
-  }
-  const { facts, rows } = await read(log, { index: 'ranking' });
-  expect([facts?.[1]?.value, rows[0]?.values['key']]).toEqual(['s1', 's2']);
 });
 
 function createLog(type: typeof Customer | typeof Score): EntityLog {

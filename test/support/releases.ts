@@ -9,8 +9,16 @@ import {
   isWorkflow,
   type MachineDefinition,
   type Migration,
+  type Proposal,
+  type RollbackRequest,
 } from 'decoraft/internal/protocol';
-import { defineOperations, getDefinition, type Release, type Replica } from 'decoraft/internal/state-machine';
+import {
+  defineOperations,
+  getDefinition,
+  planRollback,
+  type Release,
+  type Replica,
+} from 'decoraft/internal/state-machine';
 
 type Class = ReturnType<Release['load']>;
 
@@ -29,12 +37,13 @@ export function defineMigration(
   type: Class,
   older: Class,
   fields?: Pick<Migration, 'dropped' | 'renamed'>,
+  parts?: Fingerprint,
 ): void {
   const by = 'migrate' in type.prototype && { by: 'self' };
   const { code, version = 1 } = getDefinition(older).table;
   const earlier =
     code?.migrations?.map((each) => (each.by === 'self' ? { ...each, by: code.id } : each)) ?? [];
-  define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }]);
+  define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }], parts);
 }
 
 /** Makes classes one release of an application. Must precede the definition of their next release. */
@@ -63,6 +72,13 @@ export function listVersions({ machines }: Replica): readonly MachineDefinition[
       version,
       table: encodeOperationTable(table),
     }));
+}
+
+/** Returns the entry that a leader logs for `decoraft rollback`. */
+export function toRollback(replica: Replica, request: RollbackRequest = {}): Proposal {
+  const machines = planRollback(replica, request).flatMap(({ definitions }) => definitions);
+  const replaces = machines.map(({ machine }) => replica.machines.activations.of(machine)!.release);
+  return { kind: 'agree-machines', onlyFirst: false, machines, replaces };
 }
 
 function define(

@@ -1,10 +1,16 @@
 import { table } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
-import { mergePages, type PartPage, UNIQUE_PART } from 'decoraft/internal/protocol';
+import {
+  type Fingerprint,
+  mergePages,
+  type PartPage,
+  type RollbackRequest,
+  UNIQUE_PART,
+} from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../entities/entity-log.js';
-import { defineMigration, defineRelease } from '../../support/releases.js';
+import { defineMigration, defineRelease, toRollback } from '../../support/releases.js';
 import { Inverted, PLAIN, Ranked, Score } from './scores.js';
 
 const ALL = { limit: 1_000 };
@@ -30,47 +36,155 @@ class ScoreLog extends EntityLog {
   }
 
   /** Returns the keys of the index, or the message of the error. */
-  list(allowIncomplete?: true): unknown {
+  list(): unknown {
     const part = this.query('ranking', ALL) as PartPage | string;
-    if (typeof part === 'string') return part;
-    const { isIncomplete, items } = mergePages([part], { ...ALL, allowIncomplete }, decodeValue);
-    return [...items.map(({ key }) => key), ...(isIncomplete ? ['incomplete'] : [])];
+    return typeof part === 'string' ? part : mergePages([part], ALL, decodeValue).items.map(({ key }) => key);
+  }
+
+  get application() {
+    return this.replica.upgrades.listReleases()[0]!;
+  }
+
+  get problems(): readonly string[] | undefined {
+    return this.application.staged?.indexes.flatMap(({ problems }) => problems);
+  }
+
+  rollBack(request: RollbackRequest = {}): void {
+    this.append(toRollback(this.replica, request));
   }
 }
 
-describe('an index', () => {
-  it('lists the duplicates from before it became unique, until they are resolved', () => {
-    class Unique extends Ranked {}
-    defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
-    const log = new ScoreLog(Unique, Score, 3);
+const countUp = (first: number, length: number) => Array.from({ length }, (_, at) => first + at);
+
+describe('a release with a new index', () => {
+  class Unique extends Ranked {}
+  defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+
+  it('switches at once if there is little data', () => {
+    const log = new ScoreLog(Ranked, Score, 3);
     log.deploy(Ranked);
-    log.call('add', 'twin', 2);
-    log.deploy(Unique);
-    log.sweep();
-    expect(log.replica.indexes.describeProblems()).toEqual([
-      expect.stringMatching(/share keys: \(.*s2.*twin.*\)/),
-    ]);
-    expect(log.call('add', 'third', 2)).toContain('already taken');
-    expect(log.call('add', 'twin', 0)).toBeUndefined();
-    log.call('add', 'twin', 10);
-    expect(log.replica.indexes.describeProblems()).toEqual([]);
+    expect([log.list(), log.replica.nextDueMs]).toEqual([[1, 2, 3], Infinity]);
   });
 
-  it('responds only when it is built, also after a second release in between', () => {
-    const log = new ScoreLog(Inverted, Score, 125);
-    log.deploy(Ranked);
-    log.step();
-    expect(log.list()).toContain('is being built (80 %)');
-    expect(log.replica.indexes.describeProblems()).toEqual([expect.stringContaining('25 entities are left')]);
+  it('lets the old index serve during the build, and follows the writes', () => {
+    const log = new ScoreLog(Inverted, Ranked, 125);
     log.deploy(Inverted);
-    log.step();
+    expect(log.application.staged?.indexes).toEqual([{ name: 'things.ranking', pending: 25, problems: [] }]);
     log.call('add', 's1', 125);
     log.call('add', 'a', 1);
-    expect(log.list()).toContain('is being built');
+    expect(log.list()).toEqual(countUp(1, 126));
     log.step();
-    expect(log.list()).toEqual(Array.from({ length: 126 }, (_, at) => at - 126));
+    expect(log.list()).toEqual(countUp(-126, 126));
   });
 
+  it('is replaced by a newer one', () => {
+    const log = new ScoreLog(Inverted, Score, 125);
+    log.deploy(Ranked);
+    log.deploy(Inverted);
+    expect(log.application).toMatchObject({ release: 1, staged: { release: 3 } });
+    log.step();
+    expect(log.list()).toEqual(countUp(-125, 125));
+  });
+
+  it('lists its duplicates, also those of later commands, and switches when they are resolved', () => {
+    const log = new ScoreLog(Unique, Ranked, 3);
+    log.call('add', 'twin', 2);
+    log.deploy(Unique);
+    log.call('add', 'late', 3);
+    log.sweep();
+    expect(log.problems).toEqual(['"s2", "twin" have the same key', '"late", "s3" have the same key']);
+    log.call('add', 'twin', 10);
+    log.sweep();
+    expect(log.list()).toEqual([1, 2, 3, 3, 12]);
+    log.call('clear', 'late');
+    log.sweep();
+    expect(log.call('add', 'third', 2)).toContain('already taken');
+  });
+
+  it('waits for entities whose new code throws, and refuses none of their commands', () => {
+    class Picky extends Ranked {
+      override migrate(): object {
+        if (this.key === 's1') throw new Error('cannot wake');
+        return {};
+      }
+
+      override ranking() {
+        if (this.total() === 2) throw new Error('no rank');
+        return super.ranking();
+      }
+    }
+    class Repaired extends Picky {
+      override migrate(): object {
+        return {};
+      }
+    }
+    defineMigration(Picky, Score);
+    defineRelease(Repaired, Picky);
+    const log = new ScoreLog(Repaired, Score, 3);
+    log.deploy(Picky);
+    expect([log.call('add', 's2', 2), log.call('add', 's3', -1)]).toEqual([undefined, undefined]);
+    log.sweep();
+    expect(log.problems).toEqual(['the new code throws for "s1"', 'the new code throws for "s3"']);
+    log.call('add', 's3', 1);
+    log.deploy(Repaired);
+    expect(log.list()).toEqual([1, 3, 4]);
+  });
+
+  it('fails after one fault of its code, and frees its entries', () => {
+    class Endless extends Ranked {
+      override ranking(): { key: number } {
+        return { key: this.key === 's99' ? this.ranking().key : 0 };
+      }
+    }
+    defineRelease(Endless, Score);
+    const log = new ScoreLog(Endless, Score, 101);
+    log.deploy(Endless);
+    log.sweep();
+    expect(log.application).toMatchObject({ release: 1, staged: undefined, failure: { release: 2 } });
+    expect(log.replica.rows.bytes).toBe(new ScoreLog(Score, Score, 101).replica.rows.bytes);
+  });
+
+  it('waits for the end of a hold', () => {
+    const log = new ScoreLog(Ranked, Score, 101);
+    log.deploy(Ranked);
+    log.append({ kind: 'hold-upgrades', isHeld: true });
+    log.sweep();
+    expect(log.application.release).toBe(1);
+    log.append({ kind: 'hold-upgrades', isHeld: false });
+    log.sweep();
+    expect(log.application.release).toBe(2);
+  });
+
+  it('is cancelled by a rollback, even with a migration, until that is undone', () => {
+    class Migrated extends Inverted {}
+    defineMigration(Migrated, Ranked);
+    const log = new ScoreLog(Migrated, Score, 0);
+    log.deploy(Ranked);
+    for (const points of countUp(1, 101)) log.call('add', `s${points}`, points);
+    log.deploy(Migrated);
+    log.rollBack();
+    log.rollBack();
+    log.deploy(Migrated);
+    log.sweep();
+    expect(log.application).toMatchObject({ release: 2, rolledBackFrom: 3, staged: undefined });
+    log.rollBack({ to: 'newest' });
+    log.sweep();
+    expect(log.list()).toEqual(countUp(-101, 101));
+  });
+
+  it('serves until a rollback has built the old index again', () => {
+    const log = new ScoreLog(Inverted, Ranked, 101);
+    log.deploy(Inverted);
+    log.sweep();
+    log.rollBack();
+    log.deploy(Inverted);
+    expect(log.list()).toEqual(countUp(-101, 101));
+    log.step();
+    expect(log.list()).toEqual(countUp(1, 101));
+  });
+});
+
+describe('an index', () => {
   it('stays in service through another release, and frees its rows when it is removed', () => {
     class Unrelated extends Ranked {}
     class Removed extends Score {}
@@ -87,36 +201,6 @@ describe('an index', () => {
     expect(log.replica.rows.bytes).toBe(bytes);
   });
 
-  it('says that it lacks entities whose code throws, until they are repaired', () => {
-    let isRepaired = false;
-    class Picky extends Ranked {
-      override migrate(): object {
-        if (this.key === 's1' && !isRepaired) throw new Error('cannot wake');
-        return {};
-      }
-
-      override ranking() {
-        if (this.total() === 2) throw new Error('no rank');
-        return super.ranking();
-      }
-    }
-    class Repaired extends Picky {}
-    defineMigration(Picky, Score);
-    defineRelease(Repaired, Picky);
-    const log = new ScoreLog(Repaired, Score, 3);
-    log.deploy(Picky);
-    log.sweep();
-    expect(() => log.list()).toThrow('lacks entities');
-    expect(log.list(true)).toEqual([3, 'incomplete']);
-    expect(log.replica.indexes.describeProblems()).toEqual([expect.stringContaining('lacks "s1", "s2";')]);
-    expect(log.call('add', 's3', -1)).toContain('no rank');
-    log.call('add', 's2', 2);
-    isRepaired = true;
-    log.deploy(Repaired);
-    log.sweep();
-    expect([log.list(), log.query('total', 's3')]).toEqual([[1, 3, 4], 3]);
-  });
-
   it('is built over a long stored string', () => {
     class Titled extends Ranked {
       override ranking() {
@@ -130,43 +214,6 @@ describe('an index', () => {
     log.call('add', 's1', 5);
     expect(log.query('total', 's1')).toBe(6);
     expect(log.list()).toHaveLength(2);
-  });
-
-  it.each(['before', 'after'])(
-    'refuses no command of an entity that it has never covered, %s its build',
-    (when) => {
-      class Wordy extends Ranked {
-        override ranking() {
-          return { key: this.total(), value: 'x'.repeat(this.total() > 1 ? 2_000 : 1) };
-        }
-      }
-      defineRelease(Wordy, Score);
-      const log = new ScoreLog(Wordy, Score, 150);
-      log.deploy(Wordy);
-      if (when === 'after') log.sweep();
-      log.call('add', 's99', 1);
-      expect(log.query('total', 's99')).toBe(100);
-      expect(log.call('add', 'new', 2)).toContain('the limit is 1000');
-      log.sweep();
-      expect(log.list(true)).toEqual([1, 'incomplete']);
-      log.call('add', 's99', -100);
-      expect(log.list(true)).toEqual([0, 1, 'incomplete']);
-      expect(log.call('add', 's99', 2)).toContain('the limit is 1000');
-    },
-  );
-
-  it('refuses a command that spoils a valid entity, also before its build has reached that entity', () => {
-    class Wordy extends Ranked {
-      override ranking() {
-        return { key: this.total(), value: 'x'.repeat(this.total() > 1_000 ? 2_000 : 1) };
-      }
-    }
-    defineRelease(Wordy, Score);
-    const log = new ScoreLog(Wordy, Score, 150);
-    log.deploy(Wordy);
-    expect(log.call('add', 's99', 5_000)).toContain('the limit is 1000');
-    log.sweep();
-    expect(log.list()).toHaveLength(150);
   });
 
   it('cannot change the state, or use the context', () => {
@@ -214,20 +261,29 @@ describe('an index', () => {
 });
 
 describe('a migration', () => {
-  it.each([
-    ['slowly if nothing waits for it', Score, 30],
-    ['fast if an index does', Ranked, 0],
-  ])('sweeps %s', (_, base: typeof Score, left) => {
-    class Doubled extends base {
+  function migrate(parts?: Fingerprint): ScoreLog {
+    class Doubled extends Ranked {
       override migrate({ points }: { points: number[] }): object {
         return { points: [...points, ...points] };
       }
     }
-    defineMigration(Doubled, base);
-    const log = new ScoreLog(Doubled, base, 50);
+    defineMigration(Doubled, Ranked, {}, parts);
+    const log = new ScoreLog(Doubled, Ranked, 50);
     log.deploy(Doubled);
+    return log;
+  }
+  const doubled = countUp(1, 50).map((points) => 2 * points);
+
+  it('shows in a rebuilt index at once, and is stored slowly', () => {
+    const log = migrate();
     log.step();
-    expect([log.status.outdated, log.query('total', 's9')]).toEqual([left, 18]);
-    if (base === Ranked) expect(log.list()).toContain(100);
+    expect([log.status.outdated, log.query('total', 's9'), log.list()]).toEqual([30, 18, doubled]);
+  });
+
+  it('updates the entries of any other index as a command would', () => {
+    const log = migrate({ 'index ranking': '1 Ranked' });
+    expect(log.list()).toHaveLength(50);
+    log.sweep();
+    expect(log.list()).toEqual(doubled);
   });
 });

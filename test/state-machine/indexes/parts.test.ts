@@ -8,8 +8,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { count, findKeys } from '../split/support.js';
 import { Order } from './generated/operations.js';
-import { Inverted, Ranked, Score } from './scores.js';
+import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
+import { toRollback } from '../../support/releases.js';
 
 function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
@@ -17,11 +18,18 @@ function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
   return new GroupLog(parent ? 'chat--2' : 'chat', parent, replica);
 }
 
-/** Activates a release, and does the first step of its sweep. */
 function deploy(log: GroupLog, type: typeof Score): void {
   log.append({ ...createLog(type).replica.upgrades.createFirstProposal(), onlyFirst: false });
-  log.append({ kind: 'advance-time' });
 }
+
+function settle(log: GroupLog): void {
+  while (log.replica.nextDueMs < Infinity) {
+    log.clockMs = Math.max(log.clockMs, log.replica.nextDueMs);
+    log.append({ kind: 'advance-time' });
+  }
+}
+
+const describeRelease = ({ replica }: GroupLog) => replica.upgrades.listReleases()[0]!;
 
 function readPage(logs: readonly GroupLog[], range: IndexRange) {
   const parts = logs.map(({ replica }) => decodeValue(replica.queries.run(createCall('ranking', [range]))));
@@ -33,25 +41,75 @@ const fill = (log: GroupLog, keys: readonly string[]): void => {
   for (const [at, key] of keys.entries()) log.command(session, createCall('add', [key, at]));
 };
 
-describe('the parts of a split', () => {
-  it('finish a build that began before it, and never mix two releases', () => {
-    const [parent, keys] = [createLog(Inverted), count(130)];
+describe('during a build, the parts of a split', () => {
+  const keys = count(130);
+  const read = (...logs: GroupLog[]) => listEntities(readPage(logs, { limit: 200 }));
+
+  function startSplit() {
+    const parent = createLog(Inverted);
     const child = createLog(Inverted, parent);
-    const read = (...logs: GroupLog[]) => listEntities(readPage(logs, { limit: 200 }));
-    deploy(parent, Score);
-    fill(parent, keys);
     for (const log of [parent, child]) deploy(log, Ranked);
-    parent.finishSplit(parent.startSplit(child));
-    for (const log of [parent, child]) {
-      expect(() => read(log)).toThrow('is being built');
-      log.replica.advanceTime(log.replica.time + 20);
-      log.append({ kind: 'advance-time' });
-    }
-    expect(read(parent, child)).toEqual(keys);
+    fill(parent, keys);
+    return { child: parent.startSplit(child), parent };
+  }
+
+  function stageInBoth() {
+    const { child, parent } = startSplit();
+    parent.finishSplit(child);
     deploy(parent, Inverted);
+    settle(parent);
+    parent.deliver(child);
+    deploy(child, Inverted);
+    settle(child);
+    for (const { replica } of [parent, child]) replica.restore(replica.snapshot());
+    return { child, parent };
+  }
+
+  it('switch when all have built the index, and never mix two releases', () => {
+    const { child, parent } = stageInBoth();
+    expect([parent, child].map((log) => describeRelease(log).staged?.waitsFor)).toEqual([
+      ['chat--2'],
+      ['chat'],
+    ]);
+    expect(read(parent, child)).toEqual(keys);
+    child.deliver(parent);
+    settle(parent);
     expect(() => read(parent, child)).toThrow('has not reached all parts');
+    parent.deliver(child);
+    child.append({ kind: 'advance-time' });
+    expect(read(parent, child)).toEqual(keys.toReversed());
   });
 
+  it('drop a release that the root has cancelled', () => {
+    const { child, parent } = stageInBoth();
+    parent.append(toRollback(parent.replica));
+    parent.deliver(child);
+    settle(child);
+    expect(describeRelease(child)).toMatchObject({ release: 2, staged: undefined });
+    expect(read(parent, child)).toEqual(keys);
+  });
+
+  it('hand over only after a build', () => {
+    const { child, parent } = startSplit();
+    deploy(parent, Inverted);
+    expect(() => parent.finishSplit(child)).toThrow('does not finish');
+    settle(parent);
+    parent.deliver(child);
+    deploy(child, Inverted);
+    parent.finishSplit(child);
+    expect(read(parent, child)).toEqual(keys.toReversed());
+  });
+
+  it('keep the release for which a hand-over is in flight', () => {
+    const { child, parent } = startSplit();
+    while (!parent.replica.split.hasHandedOver) parent.deliver(child);
+    deploy(child, Inverted);
+    parent.finishSplit(child);
+    expect(read(parent, child)).toEqual(keys);
+  });
+});
+
+describe('the parts of a split', () => {
   it('skip a limited number of moved entities in one call, and miss none', { tags: 'slow' }, async () => {
     const [parent, keys] = [createLog(Ranked), findKeys(4_100, 1)];
     keys.splice(4_050, 0, ...findKeys(2, 0));

@@ -1,15 +1,15 @@
-/** Calls that meet an index while it is being built. */
+/** A staged release adds an index, and a class that reads it. */
 import { type AccessRule, cmd, qry, ref, StateMachine } from 'decoraft';
 import { MachineClient } from 'decoraft/generated/client';
 import { defineOperations } from 'decoraft/generated/server';
 import { UNIQUE_PART } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { Inverted, Ranked, Score, ScoreClient } from '../indexes/scores.js';
-import { defineRelease } from '../../support/releases.js';
+import { Ranked, Score, ScoreClient } from '../indexes/scores.js';
+import { defineRelease, joinRelease } from '../../support/releases.js';
 import { collect } from '../../support/streams.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { createReplica, SharedLog, toUser } from './support.js';
+import { createReplica, SharedLog, view } from './support.js';
 
 const findBest = () => ref.asSystem(Ranked, 'scores').ranking({ limit: 1, reverse: true }).items[0]?.entity;
 
@@ -28,18 +28,6 @@ class Judge extends StateMachine {
     this.winner = findBest();
   }
 
-  @cmd judgeLater(): void {
-    this.schedule(1_000, 'judge');
-  }
-
-  @cmd rewardLater(): void {
-    this.schedule(1_000, 'reward');
-  }
-
-  @cmd reward(): void {
-    ref.asSystem(Ranked, 'scores', 's1').add(1_000);
-  }
-
   @qry read(): unknown {
     return this.winner;
   }
@@ -52,78 +40,90 @@ class Judge extends StateMachine {
     }
   }
 }
-const COMMANDS = ['judge', 'judgeLater', 'rewardLater', 'reward'].map((name) => `cmd ${name}(): void\n`);
-const TABLE = `machine Judge\n${COMMANDS.join('')}qry read(): unknown\nqry guess(): unknown\n`;
+const TABLE = 'machine Judge\ncmd judge(): void\nqry read(): unknown\nqry guess(): unknown\n';
 defineRelease(defineOperations(Judge, TABLE));
 
-class Unique extends Ranked {}
-defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+class OldScore extends Score {
+  override clear(): void {
+    this.schedule(0, 'add', 0);
+  }
 
-const createMachines = (score: typeof Score) => ({ scores: entities(score), judges: entities(Judge) });
+  override add(points: number): void {
+    if (points === 0) this.send(Judge, 'judges', 'j').judge();
+    super.add(points);
+  }
+}
+defineRelease(OldScore);
+joinRelease('contest', 1, OldScore);
+
+class NewScore extends Ranked {
+  override add(points: number): void {
+    OldScore.prototype.add.call(this, points);
+  }
+}
+defineRelease(NewScore, OldScore, { [`${UNIQUE_PART}ranking`]: '' });
+joinRelease('contest', 2, NewScore, Judge);
+
+const createOld = () => ({ scores: entities(OldScore) });
+const createNew = () => ({ scores: entities(NewScore), judges: entities(Judge) });
 
 /** One step of a build covers 100 entities. */
 const SCORE_COUNT = 250;
 
-function start(newest: typeof Score) {
-  const replica = createReplica(createMachines(newest));
-  const log = new SharedLog([replica], undefined, createReplica(createMachines(Score)));
+function stage(): SharedLog {
+  const log = new SharedLog([createReplica(createNew())], undefined, createReplica(createOld()));
   for (let at = 1; at <= SCORE_COUNT; at++) log.call('scores.add', `s${at}`, at);
-  const deploy = () => log.append({ ...replica.upgrades.createFirstProposal(), onlyFirst: false });
-  return { deploy, log };
+  log.append({ ...log.replica.upgrades.createFirstProposal(), onlyFirst: false });
+  return log;
 }
 
-it('a timer that reads the index runs after the build', () => {
-  const { deploy, log } = start(Ranked);
-  log.call('judges.judgeLater', 'j');
-  deploy();
+it('a timer that needs the new class runs after the switch', () => {
+  const log = stage();
+  log.call('scores.clear', 's1');
   log.settle();
   expect(log.query('judges.read', 'j')).toBe('s250');
 });
 
-it('a timer that adds a unique key runs after the build', () => {
-  const { deploy, log } = start(Unique);
-  log.call('judges.rewardLater', 'j');
-  deploy();
-  log.settle();
-  expect(log.query('scores.total', 's1')).toBe(1_001);
-});
-
-it('an access rule makes a user retry, and a query cannot hide the build', () => {
-  const { deploy, log } = start(Ranked);
-  deploy();
+it('its access rule makes a user retry, and its query cannot hide the wait', () => {
+  const log = stage();
   expect(log.query('judges.guess', 'j')).toBe('Unavailable');
-  log.principal = toUser('ada');
-  log.openSession();
-  expect(log.call('judges.judge', 'j')).toBe('Unavailable');
+  expect(view(log.replica, 'ada', 'judges.read', ['j']).read()).toBe('Unavailable');
   log.settle();
-  expect(log.call('judges.judge', 'j')).toBeUndefined();
+  expect(view(log.replica, 'ada', 'judges.guess', ['j']).read()).toBe('s250');
 });
 
 class JudgeClient extends MachineClient {
   protected static override readonly table = TABLE;
+
+  judge(): Promise<void> {
+    return this.command('judge', []);
+  }
 
   watchGuess() {
     return this.liveQueries<{ guess(): AsyncIterable<unknown> }>({ guess: 'linearizable' }).guess();
   }
 }
 
-it('a live join waits for the build', { tags: 'slow' }, async () => {
-  let score: typeof Score = Ranked;
-  const cluster = new VirtualCluster({}, { machines: () => createMachines(score) });
+it('the calls of new clients wait for the switch', { tags: 'slow' }, async () => {
+  let createMachines: () => Record<string, StateMachine> = createOld;
+  const cluster = new VirtualCluster({}, { machines: () => createMachines() });
   onTestFinished(() => cluster.closeNode(...cluster.nodes.keys()));
   for (const id of 'abc') await cluster.startNode(id);
   const client = await cluster.connect();
   const scores = ScoreClient.entities(client, 'scores');
-  await cluster.during(
-    Promise.all(Array.from({ length: SCORE_COUNT }, (_, at) => scores.get(`s${at}`).add(at))),
-  );
-  const seen = collect(JudgeClient.entities(client, 'judges').get('j').watchGuess());
-  await cluster.until('the first result arrives', () => seen.length > 0);
-  score = Inverted;
+  const judge = JudgeClient.entities(client, 'judges').get('j');
+  await cluster.during(Promise.all(['one', 'twin'].map((key) => scores.get(key).add(1))));
+  createMachines = createNew;
   for (const id of 'abc') {
     await cluster.closeNode(id);
     await cluster.startNode(id);
   }
-  await cluster.until('the result changes', () => seen.at(-1) !== 's249');
-  expect(seen.at(-1)).toBe('s0');
+  const seen = collect(judge.watchGuess());
+  await expect(cluster.during(judge.judge())).rejects.toThrow('waits for its indexes');
+  const page = scores.ranking({ limit: 9 });
+  await cluster.during(scores.get('twin').add(1));
+  await cluster.during(judge.judge());
+  expect((await cluster.during(page)).items).toHaveLength(2);
+  await cluster.until('the live result arrives', () => seen.length > 0);
+  expect(seen).toEqual(['twin']);
 });

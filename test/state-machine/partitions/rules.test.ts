@@ -121,6 +121,11 @@ describe('a class with data', () => {
     log.call('tills.book', 'acme/1', 5);
     log.append({ ...replica.upgrades.createFirstProposal(), onlyFirst: false });
     log.settle();
-    expect(replica.indexes.findSplitObstacle()).toContain('the index tills.byCents lacks "acme/1"');
+    expect(replica.upgrades.findSplitObstacle()).toContain('waits for its indexes');
+    expect(replica.upgrades.listReleases()[0]!.staged?.indexes).toContainEqual({
+      name: 'tills.byCents',
+      pending: 0,
+      problems: ['the new code throws for "acme/1"'],
+    });
   });
 });

@@ -167,17 +167,15 @@ describe('a split', () => {
   });
 });
 
-it('a named subscription receives no event of a version that the root does not run yet', () => {
+it('a part does not switch before its root, whose consumers would not understand the new events', () => {
   const root = new GroupLog();
-  const session = root.open();
-  const selection = ['all', 'rooms', [stableHash('onPosted')]];
-  root.command(session, createCall('create', [...selection, 'end'], SUBSCRIPTIONS_MACHINE));
   const child = root.startSplit();
+  const getVersion = () => child.replica.machines.activations.listed[0]!.version;
   root.finishSplit(child);
   child.activate(2);
-  child.command(session, createCall('post', [MOVES, 'hello']));
-  const [topic] = root.replica.named.all;
-  expect([child.deliver(root, 'events').waitsFor, topic!.count]).toEqual(['version 2 of rooms', 0]);
+  expect(getVersion()).toBe(1);
   root.activate(2);
-  expect([child.deliver(root, 'events').waitsFor, topic!.count]).toEqual([undefined, 1]);
+  root.deliver(child);
+  child.activate(2);
+  expect(getVersion()).toBe(2);
 });

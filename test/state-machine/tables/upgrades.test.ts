@@ -1,4 +1,5 @@
 import { table } from 'decoraft';
+import { toTableIndexPart } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
@@ -58,7 +59,12 @@ defineMigration(define(Indexed, 'prices'), OnDisk);
 defineMigration(define(Unique, 'prices'), OnDisk);
 defineMigration(define(Emptied, 'prices'), OnDisk, { dropped: ['prices'] });
 for (const type of [InCents, Repaired])
-  defineMigration(define(type, 'cents'), OnDisk, { renamed: { prices: 'cents' } });
+  defineMigration(
+    define(type, 'cents'),
+    OnDisk,
+    { renamed: { prices: 'cents' } },
+    { [toTableIndexPart('cents', 'price')]: type.name },
+  );
 const repaired = getDefinition(Repaired);
 defineOperations(Repaired, repaired.table, {
   releases: [
@@ -75,6 +81,8 @@ const listCents = ({ cents }: Any) =>
     .index('price')
     .range({ limit: 1_000 })
     .map(({ indexKey, value }) => [indexKey, value]);
+const listProblems = ({ replica }: TableLog<Any>) =>
+  replica.upgrades.listReleases()[0]!.staged?.indexes.flatMap(({ problems }) => problems);
 const toCents = (length: number) => Array.from({ length }, (_, price) => [100 * price, 100 * price]);
 
 describe.each([
@@ -97,13 +105,21 @@ describe.each([
     return log;
   }
 
-  it('a new unique index reports the duplicates, and takes no further one', () => {
+  it.each<[string, (self: Any) => unknown]>([
+    ['changed', ({ prices }) => prices.set(2, 7)],
+    ['deleted', ({ prices }) => prices.delete(2)],
+    ['cleared', ({ prices }) => [prices.clear(), prices.set(1, 5)]],
+  ])('a new unique index waits until its duplicates are %s', (_how, resolve) => {
     const log = new TableLog<Any>(host(OnDisk));
     log.run(({ prices }) => [1, 2].forEach((key) => prices.set(key, 5)));
     log.restart(host(Unique));
-    const effects = [log.activate(), ...log.settle()].flatMap((applied) => applied.effects);
-    expect(effects).toContainEqual(expect.objectContaining({ kind: 'row-failed', code: 'AlreadyExists' }));
-    expect(log.read(({ prices }) => prices.size)).toBe(2);
+    log.activate();
+    log.run(({ prices }) => prices.set(9, 9));
+    log.restart();
+    log.settle();
+    expect(listProblems(log)).toEqual([expect.stringMatching(/^row 1.*, row 2.* have the same key$/)]);
+    log.run(resolve);
+    log.settle();
     expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');
     log.run(({ prices }) => [prices.set(1, 6), prices.set(1, 5)]);
     log.run(({ prices }) => [prices.set(3, 5), prices.clear(), prices.set(4, 5)]);
@@ -127,12 +143,12 @@ describe.each([
     expect(log.read(({ prices }) => prices.size)).toBe(2);
   });
 
-  it('a new index is built in several rounds, and never answers with a part of the rows', () => {
+  it('a new index is built in several rounds, while the old release serves', () => {
     const log = upgrade(OnDisk, Indexed, 500);
     log.settle(1);
     log.run(({ prices }) => [prices.set(0, 999), prices.delete(1), prices.delete(400)]);
     log.restart();
-    expect(() => log.read(findHighest)).toThrow("things.prices.index('falling') is being built");
+    expect(listProblems(log)).toEqual([]);
     expect(log.read(({ prices }) => prices.index('price').range({ limit: 1_000 }).length)).toBe(498);
     log.settle();
     expect(log.read(findHighest)).toBe(0);
@@ -157,41 +173,54 @@ describe.each([
     expect(upgrade(OnDisk, Indexed, 199).read(findHighest)).toBe(198);
   });
 
-  it('timers and the end of a session wait for an index', () => {
-    const log = upgrade(OnDisk, Indexed, 500);
-    log.schedule((self) => self.sessionEnded());
-    log.append({ kind: 'close-session', session: log.session });
-    log.settle();
-    expect(log.read(findHighest)).toBe(497);
-  });
-
   it('rows migrate once, and need their release until the sweep has passed', () => {
     const log = upgrade(OnDisk, InCents, 300);
     const Pruned = defineOperations(class extends InCents {}, getDefinition(InCents).table);
+    log.run(({ prices }) => prices.set(5, 5));
+    log.settle(1);
     log.run(({ cents }) => cents.set(298, cents.get(298)!));
     log.settle(1);
     expect(log.read(({ cents }) => [1, 298, 299].map((key) => cents.get(key)))).toEqual([
       100, 29_800, 29_900,
     ]);
-    expect(() => log.read(listCents)).toThrow('is being built');
+    expect(log.read(listCents)).toEqual(toCents(300));
     expect(() => log.restart(host(Pruned))).toThrow(/^SchemaMismatch.*lacks the release/);
     log.settle();
     log.restart(host(Pruned));
     expect(log.read(listCents)).toEqual(toCents(300));
   });
 
-  it('a row that cannot migrate is reported, and stays until a repair', () => {
+  it('a row that cannot migrate blocks its index until a repair', () => {
     const log = upgrade(OnDisk, InCents, 3, -1);
+    log.run(({ prices }) => prices.set(-2, -2));
+    log.settle();
+    expect(listProblems(log)).toEqual(
+      [-2, -1].map((key) => expect.stringContaining(`throws for row ${key}`)),
+    );
+    log.restart(host(Repaired));
+    log.activate();
+    expect(log.read(listCents)).toEqual([[-200, -200], [-100, -100], ...toCents(3)]);
+  });
+
+  it('a row without an index that cannot migrate is reported, and stays until a repair', () => {
+    class Unindexed extends InCents {
+      override cents = table<number, number>() as InCents['cents'];
+    }
+    class Mended extends Unindexed {
+      static override readonly migrateRows = Repaired.migrateRows;
+    }
+    defineMigration(define(Unindexed, 'cents'), OnDisk, { renamed: { prices: 'cents' } });
+    defineRelease(Mended, Unindexed);
+    const log = upgrade(OnDisk, Unindexed, 3, -1);
     expect(log.settle().flatMap(({ effects = [] }) => effects)).toMatchObject([{ kind: 'row-failed' }]);
     expect(log.replica.tables.describeFailed()).toHaveLength(1);
     expect(log.read(({ cents }) => cents.get(2))).toBe(200);
     expect(() => log.read(({ cents }) => cents.get(-1))).toThrow('cannot convert the row -1 of things.cents');
-    expect(() => log.read(listCents)).toThrow('a row has failed');
-    log.restart(host(Repaired));
+    log.restart(host(Mended));
     log.activate();
     log.settle();
     expect(log.replica.tables.describeFailed()).toEqual([]);
-    expect(log.read(listCents)).toEqual([[-100, -100], ...toCents(3)]);
+    expect(log.read(({ cents }) => cents.get(-1))).toBe(-100);
   });
 
   it('a dropped table is empty at once, and its rows are freed', () => {
@@ -222,7 +251,7 @@ it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
   expect(JSON.stringify(log.activate().effects)).toContain(message);
 });
 
-it('a session that ends while its entity cannot wake also waits for an index, and for later entities', () => {
+it('a session that ends while its entity cannot wake is released after a repair, and lets later entities pass', () => {
   class Holding extends OnDisk {
     override sessionEnded(): void {}
   }
@@ -272,18 +301,6 @@ it('the child of a split finishes the migration of its rows', () => {
   expect(child.read(listCents)).toEqual(toCents(300));
   log.settle();
   expect(log.replica.rows.bytes).toBe(0);
-});
-
-it('a child that switches its code while the hand-over is in flight migrates the rows', () => {
-  const log = new TableLog<Any>(() => entities(OnDisk));
-  log.run(({ prices }) => toCents(300).forEach((_, price) => prices.set(price, price)));
-  const child = log.startSplit(0);
-  while (!log.replica.split.hasHandedOver) log.deliver(child);
-  child.restart(() => entities(InCents));
-  child.activate();
-  log.deliver(child);
-  child.settle();
-  expect(child.read(listCents)).toEqual(toCents(300));
 });
 
 it('rows migrate from a class whose constructor had other arguments', () => {

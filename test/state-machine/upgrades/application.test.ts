@@ -47,7 +47,7 @@ describe('a switch', () => {
         failure: { release: 2, machine: 'safe', reason: expect.stringContaining(reason) },
       },
     ]);
-    expect(replica.upgrades.hasHadFault('shop')).toBe(safe === overflow);
+    expect(replica.upgrades.hasFailedForGood('shop')).toBe(safe === overflow);
   });
 
   it('is invisible while a migration is undecided', () => {

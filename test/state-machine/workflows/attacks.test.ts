@@ -38,10 +38,12 @@ it('a snapshot can be restored while a release builds the indexes of runs', () =
     return new GroupLog(undefined, undefined, replica);
   };
   const first = deploy(Script);
-  first.command(first.open(), createCall('start', ['1', ['sleep', 1e9]], machineId('scripts')));
+  const session = first.open();
+  for (let run = 0; run <= 100; run++)
+    first.command(session, createCall('start', [`${run}`, ['sleep', 1e9]], machineId('scripts')));
   const { replica } = deploy(Next, first);
   replica.restore(replica.snapshot());
-  expect(replica.indexes.describeProblems().join()).toContain('is being built');
+  expect(replica.upgrades.listReleases()[0]!.staged).toBeDefined();
 });
 
 it('a run continues when the nodes register a forgotten receiver', async () => {

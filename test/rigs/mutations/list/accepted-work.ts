@@ -89,16 +89,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'room: an upgrade wakes no letter',
     test: 'test/state-machine/messages/messages.test.ts',
     file: `${MACHINE}/replica/replica-core.ts`,
-    find: 'this.messages.wakeAll();',
-    replace: '',
-  },
-  {
-    name: 'room: a finished index wakes no letter',
-    test: 'test/state-machine/tables/upgrades.test.ts',
-    title: 'timers and the end of a session wait for an index',
-    file: `${MACHINE}/replica/messages/capacity.ts`,
-    find: '!core.sweeps.isRewriting(machine, key)',
-    replace: 'false',
+    find: 'beginAllTurns();\n    this.messages.wakeAll();',
+    replace: 'beginAllTurns();',
   },
   {
     name: 'a message whose receiver throws is dropped',

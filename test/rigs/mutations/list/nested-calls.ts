@@ -103,15 +103,16 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: only the first entity is checked for unique keys',
     test: 'test/state-machine/indexes/constraints.test.ts',
     file: `${MACHINE}/transaction/records.ts`,
-    find: 'record.entries, entries, obstacles);',
-    replace: 'record.entries, entries, record === changes.first.record ? obstacles : undefined);',
+    find: 'record.entries, entries);',
+    replace:
+      'record.entries, entries); if (record !== changes.first.record) changes.rows.getDraft(changes.group.tables.getStore(machine.id)).claims.length = 0;',
   },
   {
     name: 'nested calls: a timer misses the end of a build',
     test: BUILDS,
-    file: `${MACHINE}/replica/messages/capacity.ts`,
-    find: 'dependsOnOthers && isBuildingIndexes(core)',
-    replace: 'false',
+    file: `${MACHINE}/replica/replica-core.ts`,
+    find: 'if (mayHaveSwitched)',
+    replace: 'if (false)',
   },
   {
     name: 'nested calls: a rule refuses all users during a build',

@@ -7,8 +7,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
     file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
-    find: 'this.tables = group.tables.open(original, obstacles, rows);',
-    replace: `this.tables = obstacles[original.name + original.key] ??= group.tables.open(original, obstacles, rows);
+    find: 'this.tables = group.tables.open(original, rows);',
+    replace: `this.tables = obstacles[original.name + original.key] ??= group.tables.open(original, rows);
       changes.rows = this.tables?.changes ?? rows;`,
     test: 'test/state-machine/tables/tables.test.ts',
   },
@@ -36,8 +36,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: an index of a table answers after the first step of its build',
     file: `${STORE}/tables/rewrite.ts`,
-    find: 'hasReachedEnd && failedBehaviour === 0',
-    replace: 'failedBehaviour === 0',
+    find: '...table.head!, rewriteAfter }',
+    replace: '...table.head!, rewriteAfter: undefined }',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {
@@ -85,7 +85,7 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: two rows share a unique key',
     file: `${STORE}/tables/table-methods.ts`,
-    find: 'stored, unique);',
+    find: 'stored, rows.indexes.unique);',
     replace: 'stored);',
     test: 'test/state-machine/tables/tables.test.ts',
   },
@@ -105,9 +105,9 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: the sweep leaves an instance before its last row',
-    file: `${STORE}/sweep/sweeps.ts`,
-    find: 'if (mustPause()) return;\n        if (records',
-    replace: 'if (records',
+    file: 'packages/decoraft/src/state-machine/store/sweep/round.ts',
+    find: 'if (mustPause()) return false;\n      if (store)',
+    replace: 'if (store)',
     test: 'test/state-machine/tables/upgrades.test.ts',
   },
   {

@@ -208,12 +208,8 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   }
 
   /** Returns the condition that an event from another group must wait for, if any. */
-  findObstacle({ key }: NewEvent, version: number): string | undefined {
-    const topics = this.ofEvent(key);
-    // The upgrade of this group ends the consumers that would not understand the event.
-    const own = topics[0] && this.#core.machines.activations.of(topics[0].machine)!.activated;
-    if (own && own.version < version) return `version ${version} of ${own.name}`;
-    const full = topics.find(
+  findObstacle({ key }: NewEvent): string | undefined {
+    const full = this.ofEvent(key).find(
       (topic) => topic.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= 1,
     );
     return full && `the consumer of the subscription ${full.name}, which is full`;

@@ -166,7 +166,7 @@ export class RootState implements EventSink {
       this.#split.send(this.#split.state.parent, item, 'events');
       return undefined;
     }
-    const waitsFor = named?.findObstacle(item, item.version);
+    const waitsFor = named?.findObstacle(item);
     if (named && waitsFor === undefined)
       effects.addNotices(named.publish(item, commands.nextEventPosition(), item.timeMs, item.version));
     return waitsFor;

@@ -12,7 +12,7 @@ export interface RootSubscriptions {
   /** See `Settings.events`. */
   listEvents(): readonly (readonly [prefix: string, refuses: boolean])[];
   /** Returns the condition that an event of this version of its machine must wait for, if any. */
-  findObstacle(event: NewEvent, version: number): string | undefined;
+  findObstacle(event: NewEvent): string | undefined;
   publish(
     event: NewEvent,
     position: EventPosition,
