@@ -25,6 +25,8 @@ export function keyToBytes(key: string): Uint8Array {
 /**
  * Equals `text.charCodeAt(at)`, and makes a loop up to five times as fast. V8 has many kinds of strings. Once a loop has
  * seen five of them, it searches each property of the text again for each character. So also read `length` only once.
+ *
+ * All functions share `call`. This one lends it, because the generator refuses the name `Function` in a release.
  */
 export const getCharCode = /* @__PURE__ */ bytesToKey.call.bind(
   // oxlint-disable-next-line unbound-method -- `call` passes the text as `this`.
