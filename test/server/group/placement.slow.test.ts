@@ -2,7 +2,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
-import { GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
+import { decodeLiveOpening, DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -173,4 +173,20 @@ it('passes on more streams than one connection of a client may open', { tags: 'l
     const items = channel.stream(service, method, new Uint8Array())[Symbol.asyncIterator]();
     expect(await items.next()).toMatchObject({ done: false });
   }
+});
+
+it('the live streams of different nodes have different IDs, by which a relay tells them apart', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll();
+  const service = serviceId(groupServiceName(DEFAULT_GROUP));
+  const ids = new Set<number>();
+  for (const address of Object.values(cluster.peers)) {
+    const channel = await openChannel(address, { token: await cluster.createToken('ada') });
+    onTestFinished(() => channel.close());
+    const open = () => channel.stream(service, methodId(GROUP_METHOD.live), new Uint8Array());
+    const first = await vi.waitFor(() => open()[Symbol.asyncIterator]().next(), POLL);
+    ids.add(decodeLiveOpening(first.value as Uint8Array).id);
+  }
+  expect(ids.size).toBe(3);
 });

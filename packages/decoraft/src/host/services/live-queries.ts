@@ -39,7 +39,11 @@ export class LiveQueryService implements Duty {
   readonly #balance: ViewerBalance;
   readonly #streams = new Map<number, LiveStream>();
   readonly #budget: Budget;
-  #lastStream = 0;
+  /**
+   * Starts at random. Through a relay, one connection may have streams of several nodes. If two had the same ID, one
+   * would receive the queries of the other.
+   */
+  #lastStream: number;
   #mayBeCutOff = false;
   /** Runs only while there are streams. */
   #timer: Timer | undefined;
@@ -51,6 +55,7 @@ export class LiveQueryService implements Duty {
     balance: ViewerBalance,
   ) {
     this.#host = host;
+    this.#lastStream = Math.floor(host.ports.random() * 2 ** 52);
     this.#queries = queries;
     this.#balance = balance;
     this.#budget = { weight: 0, waiting: new Set() };
