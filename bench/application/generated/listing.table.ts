@@ -4,16 +4,17 @@
 /** The operations of `Listing` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Listing
-qry byCategory($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, number];
-  value: { title: string; seller: string } }[]; next?: string; isIncomplete?: true }
-qry bySeller($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, number];
-  value: string }[]; next?: string; isIncomplete?: true }
+qry byCategory($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number]; value: { title: string;
+  seller: string } }[]; next?: string }
+qry bySeller($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number]; value: string }[]; next?: string }
 cmd publish(offer: Offer): void
 cmd setPrice(price: number): void
 type Offer = { category: string; seller: string; price: number; title: string; description: string }

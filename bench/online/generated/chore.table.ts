@@ -4,10 +4,11 @@
 /** The operations of `Chore` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Chore
-qry bySquad($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: [string, number] }[]; next?: string; isIncomplete?: true }
+qry bySquad($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number] }[]; next?: string }
 cmd write(text: string, stamp: number): void
 qry read(): { key: string; text: string; stamp: number; author: string; name: string }
 `;

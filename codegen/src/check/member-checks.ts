@@ -295,7 +295,7 @@ function checkIndex(
   if (hasSecretIndexKey(result, definitions)) return [];
   const message = `is an index but ${parameters.length > 0 ? 'has parameters' : 'does not return an entry'}`;
   const remedy =
-    'Take nothing, and return `{ key, value }`, `{ keys, value }` or `undefined`. A key is a string, a number, a boolean or a tuple of those.';
+    'Take nothing, and return `{ key, value }`, `{ keys, value }` or `undefined`. A key is a string, a number, a boolean, a bigint, a Date, null or a tuple of those.';
   return [{ code: 'index-signature', message, remedy }];
 }
 

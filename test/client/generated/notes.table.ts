@@ -8,7 +8,7 @@ sub onAdded(): string
 cmd add(text: string): string
 qry mine(): string[]
 qry page(request: PageRequest): TablePage
-type KeyPart = string | number | boolean
+type KeyPart = boolean | number | string | bigint | Date | null
 type OrderedKey = KeyPart | KeyPart[]
 type PageRequest = { after?: string | undefined; through?: string | undefined; limit: number }
 type TablePage = { items: { indexKey: OrderedKey; key: number; value: { author: string; text: string } }[];

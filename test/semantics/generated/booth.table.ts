@@ -4,19 +4,21 @@
 /** The operations of `Booth` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Booth
-qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: [string, string] }[]; next?: string; isIncomplete?: true }
+qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string] }[]; next?: string }
 qry byTag($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string] }[];
-  count?: number; next?: string; isIncomplete?: true }
-qry byCoins($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string] }[]; count?: number; next?: string }
+qry byCoins($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string }
 cmd open(name: string, tags: string[]): void
 cmd pay(to: string, coins: number, code: string): void
 internal cmd book(coins: number, code: string): void

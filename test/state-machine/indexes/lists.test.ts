@@ -22,7 +22,7 @@ describe('an index', () => {
     [true, ['c', 'a', 'd'], ['b']],
   ])('has pages in the order of keys, then of entities (reverse: %s)', (reverse, ...expected) => {
     const orders = createOrders();
-    const first = orders.byStatus({ prefix: ['open'], reverse, allowIncomplete: true, limit: 3 });
+    const first = orders.byStatus({ prefix: ['open'], reverse, limit: 3 });
     const second = orders.byStatus({ prefix: ['open'], reverse, limit: 1, after: first.next });
     expect([listEntities(first), listEntities(second), second.next]).toEqual([...expected, undefined]);
     expectTypeOf(first.items[0]!.key).toEqualTypeOf<[Status, number]>();

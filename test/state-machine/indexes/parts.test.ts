@@ -174,5 +174,5 @@ it('entries count for storedBytes', () => {
 
 function createPart(keys: string, end: string | null): PartPage {
   const items = Array.from(keys, (key) => [key, key, key, encodeValue(0)] as const);
-  return { id: '', items, end, isIncomplete: false, children: [] };
+  return { id: '', items, end, children: [] };
 }

@@ -5,15 +5,17 @@
 export const TABLE = `
 machine Article
 qry lists($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: ListKey; value: string[] }[];
-  count?: number; next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: ListKey; value: string[] }[]; count?: number;
+  next?: string }
 qry words($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: ListKey; value: string[] }[];
-  count?: number; next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: ListKey; value: string[] }[]; count?: number;
+  next?: string }
 cmd publish(draft: Draft): void
 cmd edit(edits: Edits): void
 cmd remove(): void

@@ -7,7 +7,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   ...application.getFacts('Checkout', {
-    id: '381a1ef11dc7',
+    id: '77bfe474d489',
     fingerprint: {
       access: '9090ece07f0e',
       'command $advance': '33ea8a78f520',
@@ -22,7 +22,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
-      bundle: 'f70eb418648a',
+      bundle: '3604cac351e6',
     },
   }),
   sources: {

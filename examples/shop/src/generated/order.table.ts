@@ -4,16 +4,17 @@
 /** The operations of `Order` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Order
-qry byBuyer($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: [string, number]; value: OrderDetails }[]; next?: string;
-  isIncomplete?: true }
-qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [OrderStatus, number];
-  value: OrderDetails }[]; next?: string; isIncomplete?: true }
+qry byBuyer($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number]; value: OrderDetails }[]; next?: string }
+qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [OrderStatus, number]; value: OrderDetails }[];
+  next?: string }
 internal cmd open(show: string, seats: string[], cents: number): void
 internal cmd mark(status: OrderStatus): void
 type OrderDetails = { buyer: string; show: string; seats: string[]; cents: number; timeMs: number;

@@ -140,12 +140,16 @@ export {
   type Workers,
 } from './workers.js';
 export {
+  copyKey,
   KEY_FILTERS,
   type KeyPart,
   type KeyPrefix,
   type KeyRange,
+  listKeyParts,
   type OrderedKey,
+  type PagePredicate,
   type PageRequest,
+  type PageSearch,
 } from './key-range.js';
 export { checkFilters, checkSelection, type SelectionOptions } from './selection.js';
 export {

@@ -21,7 +21,7 @@ export function listEntities({ id, inspector, replica }: InspectedMachine, reque
   const toItem = (key: string | undefined) => (key === undefined ? undefined : readEntity(inspector, key));
   if (index) {
     const readByIndex: ItemList['readNext'] = (cursor) => {
-      const range = { ...toRange(request, cursor), allowIncomplete: true };
+      const range = toRange(request, cursor);
       const pages = [indexer.open(index, `${inspector.name}.${index}`).readPage(range)];
       const { items, next } = mergePages(pages, range, () => undefined);
       return { item: toItem(items[0]?.entity), next };

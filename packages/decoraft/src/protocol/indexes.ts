@@ -5,6 +5,7 @@
 import {
   checkSelection,
   compareText,
+  copyKey,
   DecoraftError,
   getDetail,
   KEY_FILTERS,
@@ -12,6 +13,7 @@ import {
   type KeyRange,
   type OrderedKey,
   type PageRequest,
+  type PageSearch,
   type SelectionOptions,
 } from '../base/index.js';
 import { formatCursor } from './pages.js';
@@ -53,9 +55,8 @@ export type IndexRange<Entry extends AnyIndexEntry = { key: OrderedKey }> = KeyR
   ListedEntry<Entry>['key'],
   string
 > &
+  PageSearch<ListedEntry<Entry>['key']> &
   PageRequest & {
-    /** Accepts a page with {@link IndexPage.isIncomplete}. By default, the call fails instead. */
-    readonly allowIncomplete?: boolean | undefined;
     /** Adds {@link IndexPage.count}. The index must count the `prefix`, and the range may have no other filter. */
     readonly count?: boolean | undefined;
   };
@@ -63,14 +64,12 @@ export type IndexRange<Entry extends AnyIndexEntry = { key: OrderedKey }> = KeyR
 /** Entries in the order of their keys, then of their entities. */
 export interface IndexPage<Entry extends AnyIndexEntry = IndexEntry<OrderedKey, unknown>> {
   /**
-   * May be fewer than the limit although more follow: above 1 MB, and shortly after a split. A `key` has only the
-   * first 400 bytes of a longer string.
+   * May be fewer than the limit, or none, although more follow: with `where` or `intersect`, above 1 MB, and shortly
+   * after a split. A `key` has only the first 400 bytes of a longer string.
    */
   readonly items: readonly (ListedEntry<Entry> & { readonly entity: string })[];
   /** The end of this page, if the range continues. Pass it as `after` for the next page. */
   readonly next?: string;
-  /** Set while the index lacks an entity, in any range, because its code threw when the index was built. */
-  readonly isIncomplete?: true;
   /** The number of all entries with the prefix, if the range sets `count`. */
   readonly count?: number;
 }
@@ -78,9 +77,8 @@ export interface IndexPage<Entry extends AnyIndexEntry = IndexEntry<OrderedKey, 
 /**
  * Returns a page of an index.
  *
- * @throws DecoraftError `Unavailable` while the index is being built; `PermissionDenied`; `InvalidArgument` for
- *   an invalid range, or a cursor from before a release has changed the index; `Internal` if it lacks an entity,
- *   unless the range has `allowIncomplete`.
+ * @throws DecoraftError `PermissionDenied`; `InvalidArgument` for an invalid range, or a cursor from before a release
+ *   has changed the index.
  */
 export interface IndexQuery<Entry extends AnyIndexEntry> {
   (range: IndexRange<Entry>): Promise<IndexPage<Entry>>;
@@ -94,11 +92,9 @@ export type PartItem = readonly [position: string, entity: string, key: OrderedK
 export interface PartPage {
   /** Changes with the code of the index. */
   readonly id: string;
-  /** Up to one more than the limit, which shows that another page follows. */
   readonly items: readonly PartItem[];
   /** The last position that the part has read; `null` if that was the whole range. */
   readonly end: string | null;
-  readonly isIncomplete: boolean;
   /** This part's share of {@link IndexPage.count}. */
   readonly count?: number;
   /** The groups that held the other entities at the same moment, so that each entity counts exactly once. */
@@ -115,8 +111,8 @@ export function isIndex({ parameters }: Pick<Operation, 'parameters'>): boolean 
 }
 
 const RANGE_OPTIONS: SelectionOptions = {
-  filters: KEY_FILTERS,
-  others: ['after', 'through', 'reverse', 'limit', 'allowIncomplete', 'count'],
+  filters: [...KEY_FILTERS, 'intersect'],
+  others: ['after', 'through', 'reverse', 'limit', 'maxScanned', 'count'],
 };
 
 /**
@@ -126,6 +122,13 @@ const RANGE_OPTIONS: SelectionOptions = {
  * @throws DecoraftError `InvalidArgument`
  */
 export function checkIndexRange(range: unknown, place: string): asserts range is IndexRange {
+  if (typeof Object(range).where === 'function') {
+    const remedy = 'write a @qry that reads the index with ref, or filter the items that you receive';
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${place}: where is a function, which cannot be sent; ${remedy}`,
+    );
+  }
   checkSelection(place, range, RANGE_OPTIONS);
 }
 
@@ -135,20 +138,14 @@ export function createBuildingError(problem: string): DecoraftError {
 
 export const isBuilding = (thrown: unknown): boolean => getDetail(thrown, 'isBuilding') === true;
 
-/** @throws DecoraftError `Unavailable` while the parts have different code; `Internal` if one lacks an entity. */
+/** @throws DecoraftError `Unavailable` while the parts have different code. */
 export function mergePages(
   parts: readonly PartPage[],
-  { allowIncomplete, count, limit, reverse }: IndexRange,
+  { count, limit, reverse }: IndexRange,
   decode: (value: Uint8Array) => unknown,
 ): IndexPage {
   if (!haveSameIndex(parts))
     throw createBuildingError('a change of the index has not reached all parts of the split group');
-  const isIncomplete = parts.some((part) => part.isIncomplete);
-  if (isIncomplete && !allowIncomplete) {
-    const problem = 'the index lacks entities whose code threw when it was built';
-    const remedy = 'repair those that the console lists, or pass allowIncomplete: true';
-    throw new DecoraftError('Internal', `${problem}; ${remedy}`, { data: { isIncomplete } });
-  }
   const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
   const [end] = parts.flatMap((part) => part.end ?? []).toSorted(compare);
   const items = parts
@@ -157,16 +154,18 @@ export function mergePages(
     .toSorted(([one], [other]) => compare(one, other));
   const last = items.length > limit ? items[limit - 1]![0] : end;
   return {
-    items: items.slice(0, limit).map(([, entity, key, value]) => ({
-      entity,
-      // On a node, the item belongs to the cache.
-      key: typeof key === 'object' ? [...key] : key,
-      value: decode(value),
-    })),
+    items: items.slice(0, limit).map((item) => toListedItem(item, decode)),
     ...(last !== undefined && { next: formatCursor(parts[0]!.id, last) }),
-    ...(isIncomplete && { isIncomplete }),
     ...(count && { count: sumCounts(parts) }),
   };
+}
+
+/** Returns a copy, because on a node the item belongs to the cache. */
+export function toListedItem(
+  [, entity, key, value]: PartItem,
+  decode: (value: Uint8Array) => unknown,
+): IndexPage['items'][number] {
+  return { entity, key: copyKey(key), value: decode(value) };
 }
 
 function sumCounts(parts: readonly PartPage[]): number {

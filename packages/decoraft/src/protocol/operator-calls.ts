@@ -4,6 +4,7 @@
  */
 import type { OrderedKey } from '../base/index.js';
 import { machineId, operationId } from './ids.js';
+import { fromText } from './json-values.js';
 import type { Operation, Schema } from './schema.js';
 
 export const OPERATOR_NAME = 'decoraft.operator';
@@ -48,16 +49,32 @@ export interface EditableValue {
   readonly json: string;
 }
 
-/** Returns the segment of a path that names a row of a table: its key as JSON. */
+/**
+ * Returns the segment of a path that names a row of a table: its key as JSON, with literals for bigints and dates, as in
+ * `["ann",7n,2030-01-31T12:00:00.000Z]`.
+ */
 export function formatRowKey(key: OrderedKey): string {
-  if (typeof key === 'object') return `[${key.map(formatRowKey).join()}]`;
+  if (key instanceof Date) return key.toISOString();
+  if (typeof key === 'object' && key !== null) return `[${key.map(formatRowKey).join()}]`;
+  if (typeof key === 'bigint') return `${key}n`;
   return typeof key === 'string' ? JSON.stringify(key) : `${key}`.replace('Infinity', '1e999');
 }
 
-/** Returns `undefined` unless the text is JSON. The table checks that the result is a valid key. */
+/** A string, or any other part of a key. */
+const KEY_PART = /"(?:[^"\\]|\\.)*"?|[^\s",[\]]+/g;
+
+function parseKeyPart(text: string): unknown {
+  if (/^-?\d+n$/.test(text)) return BigInt(text.slice(0, -1));
+  const date = text.includes('T') && fromText(text, 'date');
+  return date instanceof Date ? date : JSON.parse(text);
+}
+
+/** Reverses {@link formatRowKey}, or returns `undefined`. The table checks that the result is a valid key. */
 export function parseRowKey(text: string): OrderedKey | undefined {
   try {
-    return (JSON.parse(text) as OrderedKey | null) ?? undefined;
+    const parts = Array.from(text.matchAll(KEY_PART), ([part]) => parseKeyPart(part));
+    const shape = text.replaceAll(KEY_PART, '0');
+    return JSON.parse(shape, (_at, value: unknown) => (value === 0 ? parts.shift() : value)) as OrderedKey;
   } catch {
     return undefined;
   }

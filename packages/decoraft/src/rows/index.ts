@@ -39,6 +39,7 @@ export {
   encodePrefix,
   type KeyKind,
   hashString,
+  hasNullPart,
   hashUtf8,
   type KeySpace,
   listPrefixes,

@@ -11,6 +11,7 @@ import {
   DecoraftError,
   type KeyPart,
   type KeyRange,
+  listKeyParts,
   type OrderedKey,
   type RowKey,
   type RowRange,
@@ -28,6 +29,11 @@ const FALSE = '\x02';
 const TRUE = '\x03';
 const NUMBER = '\x04';
 const STRING = '\x05';
+const BIGINT = '\x06';
+const DATE = '\x07';
+const NULL = '\x08';
+/** A bigint begins with four bytes: this number plus the count of its further bytes, or minus that if it is negative. */
+const BIGINT_BIAS = 2 ** 31;
 /** Separates the start of a shortened string from its hash. UTF-8 never has this byte. */
 const HASH_MARK = '\xff';
 const HASH = /\xff[\da-f]{32}/;
@@ -75,12 +81,25 @@ export function encodePrefix(
 export function listPrefixes(key: RowKey, maxLength: number): readonly RowKey[] {
   const prefixes = [''];
   for (let at = 0; prefixes.length <= maxLength && at < key.length - 1;) {
-    const tag = key[at];
-    if (tag === STRING) at = key.indexOf('\0', at) + 1;
-    else at += tag === NUMBER ? 9 : 1;
+    at = findPartEnd(key, at);
     prefixes.push(key.slice(0, at));
   }
   return prefixes;
+}
+
+/** Whether a part of an encoded key is `null`. */
+export function hasNullPart(key: RowKey): boolean {
+  for (let at = 0; at < key.length; at = findPartEnd(key, at)) if (key[at] === NULL) return true;
+  return false;
+}
+
+/** Returns the position after the part whose tag is at `start`. */
+function findPartEnd(key: RowKey, start: number): number {
+  const tag = key[start];
+  if (tag === STRING) return key.indexOf('\0', start) + 1;
+  if (tag === NUMBER || tag === DATE) return start + 9;
+  if (tag === BIGINT) return start + 5 + Math.abs(decodeUint32(key.slice(start + 1)) - BIGINT_BIAS);
+  return start + 1;
 }
 
 /** Whether {@link decodeKey} may return only the start of a string. Rarely true for other keys too. */
@@ -91,13 +110,23 @@ export function mayBeShortened(encoded: RowKey): boolean {
 /** Returns the key that starts at `start`, and the position after it. */
 export function decodeKey(row: RowKey, start: number): readonly [key: OrderedKey, end: number] {
   const parts: KeyPart[] = [];
-  for (let at = start; ;) {
-    const tag = row[at++];
-    if (tag === FALSE || tag === TRUE) parts.push(tag === TRUE);
-    else if (tag === NUMBER) parts.push(decodeNumber(row.slice(at, (at += 8))));
-    else if (tag === STRING) parts.push(decodeString(row.slice(at, (at = row.indexOf('\0', at) + 1) - 1)));
-    else return [tag === TUPLE_END ? parts : parts[0]!, at];
+  let at = start;
+  while (row[at]! > TUPLE_END) {
+    const end = findPartEnd(row, at);
+    parts.push(decodePart(row, at, end));
+    at = end;
   }
+  return [row[at] === TUPLE_END ? parts : parts[0]!, at + 1];
+}
+
+function decodePart(row: RowKey, start: number, end: number): KeyPart {
+  const tag = row[start];
+  if (tag === STRING) return decodeString(row.slice(start + 1, end - 1));
+  const content = row.slice(start + 1, end);
+  if (tag === NUMBER) return decodeNumber(content);
+  if (tag === DATE) return new Date(decodeNumber(content));
+  if (tag === BIGINT) return decodeBigint(content);
+  return tag === NULL ? null : tag === TRUE;
 }
 
 /** Rows that consist of `base`, an encoded key and any suffix. The position of a row is its key without `base`. */
@@ -133,8 +162,14 @@ export function toRowRange(
   let { from, to } = toPrefixRange(base + encodeParts(prefix, place, kind) + openString);
   const raise = (row: RowKey): void => void (from = row > from ? row : from);
   const lower = (row: RowKey): void => void (to = row < to ? row : to);
-  if (min !== undefined) raise(base + encodeParts(min, place, kind));
   if (max !== undefined) lower(toPrefixRange(base + encodeParts(max, place, kind)).to);
+  if (min !== undefined) {
+    raise(base + encodeParts(min, place, kind));
+    // Nulls sort last, but are not "at least 7". A range that would end with them ends before them.
+    const parts = listKeyParts(min);
+    const parent = base + encodeParts(parts.slice(0, -1), place, kind);
+    if (parts.length > 0 && parts.at(-1) !== null && to === toPrefixRange(parent).to) lower(parent + NULL);
+  }
   if (equals !== undefined) {
     const equalRows = toPrefixRange(base + encodeKey(equals, place, kind));
     raise(equalRows.from);
@@ -170,12 +205,20 @@ function encodeParts(key: unknown, place: string, kind: KeyKind): RowKey {
 }
 
 function encodePart(part: unknown, place: string, kind: KeyKind): RowKey {
-  if (typeof part === 'boolean') return part ? TRUE : FALSE;
+  if (typeof part === 'string') return encodeString(part, place, kind);
   if (typeof part === 'number' && !Number.isNaN(part)) return NUMBER + encodeNumber(part);
-  if (typeof part !== 'string') {
-    const given = part === null || typeof part === 'number' ? part : typeof part;
-    refuse(place, `a key must be a string, a number, a boolean or an array of those, got ${given}`);
-  }
+  if (typeof part === 'boolean') return part ? TRUE : FALSE;
+  if (typeof part === 'bigint') return BIGINT + encodeBigint(part);
+  if (part instanceof Date && !Number.isNaN(part.getTime())) return DATE + encodeNumber(part.getTime());
+  if (part === null) return NULL;
+  const given = typeof part === 'number' || part instanceof Date ? String(part) : typeof part;
+  return refuse(
+    place,
+    `a key must be a string, a number, a boolean, a bigint, a Date, null or an array of those, got ${given}`,
+  );
+}
+
+function encodeString(part: string, place: string, kind: KeyKind): RowKey {
   const start = encodeStart(part);
   const isExact = start.length <= MAX_KEY_BYTES && !LONE_SURROGATE.test(part);
   if (!isExact && kind === 'index')
@@ -242,6 +285,19 @@ function decodeNumber(encoded: RowKey): number {
   numberView.setInt32(0, decodeUint32(encoded) ^ (mask | SIGN_BIT));
   numberView.setInt32(4, decodeUint32(encoded.slice(4)) ^ mask);
   return numberView.getFloat64(0);
+}
+
+/** Bigints sort by their signed length, and then by their hexadecimal digits in two's complement. */
+function encodeBigint(bigint: bigint): RowKey {
+  const { length } = (bigint < 0n ? -bigint : bigint).toString(16);
+  const digits = BigInt.asUintN(4 * length, bigint).toString(16);
+  return encodeUint32(BIGINT_BIAS + (bigint < 0n ? -length : length)) + digits.padStart(length, '0');
+}
+
+function decodeBigint(encoded: RowKey): bigint {
+  const digits = encoded.slice(4);
+  const unsigned = BigInt(`0x${digits}`);
+  return decodeUint32(encoded) < BIGINT_BIAS ? unsigned - (1n << BigInt(4 * digits.length)) : unsigned;
 }
 
 function refuse(place: string, problem: string): never {

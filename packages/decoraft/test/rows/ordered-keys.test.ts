@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { KeyPart, KeyRange } from '../../src/base/index.js';
-import { compareKeys } from '../../src/protocol/index.js';
+import { compareKeys, formatRowKey, parseRowKey } from '../../src/protocol/index.js';
 import { decodeKey, encodeKey, Intervals, toRowRange } from '../../src/rows/index.js';
 
 type Key = readonly KeyPart[];
@@ -11,16 +11,36 @@ const number = fc.oneof(
   fc.integer({ min: -1, max: 1 }),
   fc.double({ noNaN: true }).map((each) => each + 0),
 );
-const key = fc.array(fc.oneof(fc.boolean(), number, text), { maxLength: 3 });
+const bigint = fc.oneof(fc.bigInt(-17n, 17n), fc.bigInt());
+const date = fc.date({ noInvalidDate: true });
+const key = fc.array(fc.oneof(fc.boolean(), number, text, bigint, date, fc.constant(null)), { maxLength: 3 });
 const maybe = <Value>(value: fc.Arbitrary<Value>) => fc.option(value, { nil: undefined, freq: 2 });
+
+const TYPES = ['boolean', 'number', 'string', 'bigint', 'object', 'null'];
+const rankType = (part: KeyPart): number => TYPES.indexOf(part === null ? 'null' : typeof part);
 
 function compare([one, ...rest]: Key, [other, ...otherRest]: Key): number {
   if (one === undefined || other === undefined)
     return Number(other === undefined) - Number(one === undefined);
-  if (one === other) return compare(rest, otherRest);
-  if (typeof one !== typeof other) return compareKeys(typeof one, typeof other);
-  return typeof one === 'string' ? compareKeys(one, other as string) : Number(one) - Number(other);
+  if (rankType(one) !== rankType(other)) return rankType(one) - rankType(other);
+  if (one?.valueOf() === other?.valueOf()) return compare(rest, otherRest);
+  if (typeof one === 'string') return compareKeys(one, other as string);
+  return one! < other! ? -1 : 1;
 }
+
+it('bigints keep their order where their length changes', () => {
+  const encoded = Array.from({ length: 601 }, (_, at) => encodeKey(BigInt(at - 300), 'here'));
+  expect([...new Set(encoded)].toSorted()).toEqual(encoded);
+});
+
+it('the console reads the keys that it writes, and takes other texts for no key', () => {
+  const property = fc.property(key, fc.string(), (parts, more) => {
+    for (const each of [[...parts, more], ...parts]) expect(parseRowKey(formatRowKey(each))).toEqual(each);
+  });
+  fc.assert(property);
+  for (const other of ['', 'Tom', '2030-01-31', '[1', '"a', '1 2'])
+    expect(parseRowKey(other)).toBeUndefined();
+});
 
 it('keys keep their order and their value', () => {
   const property = fc.property(key, key, (one, other) => {
@@ -32,7 +52,7 @@ it('keys keep their order and their value', () => {
   expect(decodeKey(encodeKey(-0, 'here'), 0)[0]).toBe(0);
 });
 
-it.each([[NaN], [null], [[[1]]], ['\ud800'], ['é'.repeat(200)]])(
+it.each([[NaN], [undefined], [new Date(NaN)], [1n << 1_600n], [[[1]]], ['\ud800'], ['é'.repeat(200)]])(
   'an invalid key is refused: %#',
   (invalid) => {
     expect(() => encodeKey(invalid, 'here')).toThrow('InvalidArgument: here');
@@ -70,7 +90,18 @@ it('a range selects the keys that meet all its options', () => {
     );
     for (const each of [prefix, min, max, after ?? []].flatMap((start) => [start, [...start, ...end]])) {
       const [row, next] = [`base${encodeKey(each, 'here')}`, each[prefix.length]];
+      const parent = min.slice(0, -1);
+      const endsWithParent = [...(startsWith === undefined ? [prefix] : []), max].some(
+        (bound) => compare(bound, parent) === 0,
+      );
+      const namesNull = [prefix, min, max].some(
+        (bound) => compare(bound.slice(0, min.length), [...parent, null]) === 0,
+      );
       const conditions = [
+        min.length === 0 ||
+          !endsWithParent ||
+          namesNull ||
+          compare(each.slice(0, min.length), [...parent, null]) !== 0,
         compare(each.slice(0, prefix.length), prefix) === 0,
         startsWith === undefined || (typeof next === 'string' && next.startsWith(startsWith)),
         compare(each, min) >= 0 && compare(each.slice(0, max.length), max) <= 0,

@@ -4,10 +4,11 @@
 /** The operations of `Shelf` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Shelf
-qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: string }[]; next?: string; isIncomplete?: true }
+qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; next?: string }
 cmd put(goods: unknown, code?: Secret): void
 cmd removeIn(delayMs: number): void
 cmd remove(): void

@@ -162,8 +162,8 @@ export const MEMOS: readonly Mutation[] = [
     name: 'a memo shares its value with the code of the user',
     test: SHARING,
     file: `${TRANSACTION}/nested-calls.ts`,
-    find: 'return copyAgain(codec, live.run.use(',
-    replace: 'return (live.run.use(',
+    find: 'return copyAgain(codec, run.use(',
+    replace: 'return (run.use(',
   },
   {
     name: 'a memo outlasts the time that it has read',

@@ -38,7 +38,7 @@ export const READ_ONLY: readonly Mutation[] = [
     name: 'read-only: a page shares its keys with the cache',
     test: 'test/state-machine/read-only/release.slow.test.ts',
     file: 'packages/decoraft/src/protocol/indexes.ts',
-    find: "typeof key === 'object' ? [...key] : key",
+    find: 'copyKey(key)',
     replace: 'key',
   },
 ];

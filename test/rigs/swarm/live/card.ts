@@ -6,7 +6,7 @@ import { defineRelease } from '../../../support/releases.js';
 
 export const CHANGES = ['count', 'tag', 'row', 'link', 'member', 'rule', 'pass', 'throw', 'destroy'] as const;
 export const OWN_READS = ['number', 'tags', 'row', 'rows', 'size', 'caller', 'throw'] as const;
-export const LOOKUPS = ['page', 'count', 'exists'] as const;
+export const LOOKUPS = ['page', 'filter', 'search', 'count', 'exists'] as const;
 export const CALLS = ['look', 'look', 'look', 'audit', 'link', 'join'] as const;
 export const MEMBERS = ['ada', 'bob', 'cy'];
 
@@ -108,6 +108,16 @@ export class Board extends StateMachine {
         return reach(Card, machine, key).audit(plan);
       case 'page':
         return scribble(reach(Card, machine).byTag(range));
+      case 'filter': {
+        const where = ({ entity }: { entity: string }): boolean => reach(Card, machine, entity).admits('bob');
+        return scribble(reach(Card, machine).byTag({ ...range, where, maxScanned: 1 + 10 * number }));
+      }
+      case 'search':
+        return reach(Card, machine).byTag({
+          prefix: [tenant],
+          intersect: [range.prefix, [tenant, 2]],
+          limit: 2,
+        });
       case 'join': {
         const { items } = reach(Card, machine).byTag(range);
         return items.map(({ entity }) => ref(Card, machine, entity).look(plan));
@@ -178,7 +188,7 @@ const PARTS = { 'calls Card.change': '*', 'count byTag': '2' };
 defineOperations(Board, `machine Board${OPERATIONS}`);
 defineOperations(
   Card,
-  `machine Card${OPERATIONS}qry byTag($range: { prefix: unknown, limit: number }): unknown\n`,
+  `machine Card${OPERATIONS}qry byTag($range: { prefix: unknown, intersect?: unknown, maxScanned?: number, limit: number }): unknown\n`,
 );
 defineRelease(Card, undefined, { ...PARTS, partitioned: 'true' });
 defineRelease(NextCard, Card, { ...PARTS, partitioned: 'true' });

@@ -5,33 +5,33 @@
 export const TABLE = `
 machine Payslip
 qry closed($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 qry rolesAlone($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 qry open($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 qry forStaff($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 qry forOwner($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 qry forMembers($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: string }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; count?: number; next?: string }
 `;

@@ -4,21 +4,22 @@
 /** The operations of `Order` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Order
-qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [Status, number];
-  value: string }[]; next?: string; isIncomplete?: true }
-qry byCustomer($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, number];
-  value: Map<string, string[]> }[]; next?: string; isIncomplete?: true }
-qry forClerks($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: Status }[]; next?: string;
-  isIncomplete?: true }
+qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [Status, number]; value: string }[]; next?: string }
+qry byCustomer($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number]; value: Map<string, string[]> }[];
+  next?: string }
+qry forClerks($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: Status }[]; next?: string }
 cmd place(customer: string, total: number): void
 cmd mark(status: Status): void
 cmd note(topic: string, text: string): void

@@ -4,15 +4,16 @@
 /** The operations of `Cell` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Cell
-qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
+qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string }
 qry byFlag($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: number }[]; count?: number;
-  next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number }[]; count?: number; next?: string }
 cmd run(steps: Step[], isEndless?: boolean): number
 qry contents(): Contents
 type Contents = { sum: number; flags: number[]; name: number; rows: number[] }

@@ -4,15 +4,17 @@
 /** The operations of `Member` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Member
-qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: string }[]; next?: string; isIncomplete?: true }
+qry byName($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; next?: string }
 qry bySkill($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string];
-  value: string }[]; count?: number; next?: string; isIncomplete?: true }
+  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string]; value: string }[]; count?: number;
+  next?: string }
 cmd rename(name: string): void
 cmd learn(skills: string[]): void
 cmd swapNames(other: string): void

@@ -4,10 +4,11 @@
 /** The operations of `Customer` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Customer
-qry byEmail($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: string }[]; next?: string; isIncomplete?: true }
+qry byEmail($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string }[]; next?: string }
 cmd signUp(signup: Signup): void
 cmd bill(number: string, cents: number, text: string): void
 cmd addCard(label: string, digits: Secret): void

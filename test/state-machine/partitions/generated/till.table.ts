@@ -6,14 +6,15 @@ export const TABLE = `
 machine Till
 sub onBooked(): number
 qry byName($range: { count?: boolean; prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string] }[];
-  count?: number; next?: string; isIncomplete?: true }
-qry byCents($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
+  number | boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[];
+  startsWith?: string; after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string] }[]; count?: number; next?: string }
+qry byCents($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string }
 cmd rename(firm: string, name: string): void
 cmd book(cents: number): void
 cmd pay(to: string, cents: number): void

@@ -13,10 +13,10 @@ cmd crash(): bigint
 cmd validate(number: Secret): void
 qry read(): StoredCard
 qry wasUsed(number: Secret): boolean
-qry byLabel($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: string; value: Secret }[]; next?: string;
-  isIncomplete?: true }
+qry byLabel($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: string; value: Secret }[]; next?: string }
 type StoredCard = { label: string; number: Secret }
 `;

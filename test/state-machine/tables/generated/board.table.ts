@@ -15,7 +15,7 @@ qry about(topic: string, page: PageRequest): TablePage2
 type Inferred = (Inferred | Inferred2 | boolean | number | string | null)[]
 type Inferred2 = Record<string, Inferred | Inferred2 | boolean | number | string | null>
 type Json = string | number | boolean | null | Json[] | Record<string, Json>
-type KeyPart = string | number | boolean
+type KeyPart = boolean | number | string | bigint | Date | null
 type OrderedKey = KeyPart | KeyPart[]
 type PageRequest = { after?: string | undefined; through?: string | undefined; limit: number }
 type TablePage = { items: { key: number; value: { topic: string; data: Inferred | Inferred2 | boolean |

@@ -7,7 +7,7 @@ machine Chat
 cmd post(message: Message): void
 qry page(after: number): { key: number; value: { author: string; text: string } }[]
 qry by(author: string): { indexKey: OrderedKey; key: number; value: { author: string; text: string } }[]
-type KeyPart = string | number | boolean
+type KeyPart = boolean | number | string | bigint | Date | null
 type Message = { author: string; text: string }
 type OrderedKey = KeyPart | KeyPart[]
 `;

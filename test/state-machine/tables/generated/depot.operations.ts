@@ -16,7 +16,7 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8de010f8ce9b',
+    id: '73dd8f2c3672',
     release: 1,
     fingerprint: {
       'command run': '613bd1df2b2e',

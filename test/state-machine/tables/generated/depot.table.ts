@@ -4,15 +4,16 @@
 /** The operations of `Depot` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Depot
-qry byCount($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
+qry byCount($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string }
 cmd run(steps: Step[], end: "commit" | "throw" | "destroy"): unknown[]
 qry read(step: Read): unknown
 type Item = { colour: string; price: number | null }
 type ItemKey = [string, number]
-type KeyPart = string | number | boolean
+type KeyPart = boolean | number | string | bigint | Date | null
 type KeyRange<ItemKey> = { prefix?: [] | [string, number] | [string]; startsWith?: string; min?: [] | [string,
   number] | [string]; max?: [] | [string, number] | [string]; after?: ItemKey; reverse?: boolean | undefined;
   limit: number }

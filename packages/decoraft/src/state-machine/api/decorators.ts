@@ -85,6 +85,8 @@ export interface IndexConstraints {
    * If true, no two entities or rows may have the same key. A command that would take the key of another fails with
    * `AlreadyExists`, whose `data.indexName` names the index. While such an index is being built, commands that
    * add a key fail with `Unavailable`. Duplicates from before stay, and are reported.
+   *
+   * As in PostgreSQL, a key with a `null` part collides with no other.
    */
   readonly unique?: boolean;
   /**

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, type PagePredicate } from '../../base/index.js';
 import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../protocol/index.js';
 import { type EntityCaller } from '../realm/sources.js';
 import { getFirstName } from './decorators.js';
@@ -25,7 +25,7 @@ export type IndexesRef<Machine> = {
 };
 
 export interface IndexRef<Entry extends AnyIndexEntry> {
-  (range: IndexRange<Entry>): IndexPage<Entry>;
+  (range: IndexRange<Entry> & PagePredicate<IndexPage<Entry>['items'][number]>): IndexPage<Entry>;
   /** Returns the number of entries with a prefix, which may have up to `IndexOptions.countPrefix` parts. */
   count(prefix?: IndexPrefix<Entry>): number;
 }

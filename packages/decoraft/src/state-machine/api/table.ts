@@ -2,7 +2,9 @@ import {
   DecoraftError,
   type KeyRange,
   type OrderedKey,
+  type PagePredicate,
   type PageRequest,
+  type PageSearch,
   type Secret,
 } from '../../base/index.js';
 import { findCurrentRealm, type Realm } from '../realm/realm.js';
@@ -61,7 +63,7 @@ export interface TableOptions<Key, Value, Index extends string = never> {
 
 /** A part of a list that a client reads page by page. */
 export interface TablePage<Item> {
-  /** May be fewer than the limit although more follow, above 1 MB. */
+  /** May be fewer than the limit, or none, although more follow: with `where` or `intersect`, and above 1 MB. */
   readonly items: Item[];
   /** The end of this page, if the range continues. Pass it as `after` for the next page. */
   readonly next?: string;
@@ -86,7 +88,10 @@ export interface TableIndex<Key, Value> {
   range(range: TableIndexRange<Key>): { indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }[];
   /** Like {@link Table.page}, in the order and with the errors of {@link range}. */
   page(
-    range: TableIndexRange<Key, string> & PageRequest,
+    range: TableIndexRange<Key, string> &
+      PageRequest &
+      PageSearch &
+      PagePredicate<{ indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }>,
   ): TablePage<{ indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }>;
   /** Returns the number of entries with a prefix of up to `countPrefix` parts. Reads none of them. Throws like {@link range}. */
   count(prefix?: OrderedKey): number;
@@ -122,7 +127,8 @@ export interface Table<Key extends OrderedKey, Value, Index extends string = nev
    */
   range(range: KeyRange<Key>): { key: Key; value: DeepReadonly<Value> }[];
   /**
-   * Like {@link range}, with cursors, for lists that a client reads page by page or shows with `useLiveList`.
+   * Like {@link range}, with cursors, for lists that a client reads page by page or shows with `useLiveList`. It can
+   * also filter with `where`, and search with `intersect`.
    *
    * @example
    * ```ts
@@ -132,7 +138,12 @@ export interface Table<Key extends OrderedKey, Value, Index extends string = nev
    * ```
    * @throws DecoraftError `InvalidArgument` for invalid or unknown options, and for a filter that is `undefined`.
    */
-  page(range: KeyRange<Key, string> & PageRequest): TablePage<{ key: Key; value: DeepReadonly<Value> }>;
+  page(
+    range: KeyRange<Key, string> &
+      PageRequest &
+      PageSearch<Key> &
+      PagePredicate<{ key: Key; value: DeepReadonly<Value> }>,
+  ): TablePage<{ key: Key; value: DeepReadonly<Value> }>;
   /** @param name One of {@link TableOptions.indexes}. */
   index(name: Index): TableIndex<Key, Value>;
 }
@@ -212,7 +223,7 @@ export class TableField implements AnyTable {
     return this.#rows.range(range);
   }
 
-  page(range: KeyRange<OrderedKey, string> & PageRequest): ReturnType<AnyTable['page']> {
+  page(range: Parameters<AnyTable['page']>[0]): ReturnType<AnyTable['page']> {
     return this.#rows.page(range);
   }
 

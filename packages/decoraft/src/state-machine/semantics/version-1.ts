@@ -201,6 +201,19 @@ export const VERSION_1 = {
     maxKeys: 1_000,
   },
 
+  /** The work of one page of a table or an index, in entries. See `store/pages/page-scan.ts`. */
+  pages: {
+    /** A page that skips nothing reaches its `limit` or its size before this. */
+    maxScanned: 2_000,
+    /** An entry counts once more for each time that it has this size. */
+    bytesPerEntry: KIB,
+    /** The cost of a nested call in a predicate. A page then stays well below `nestedCalls.maxRead`. */
+    callCost: 10,
+    maxPrefixes: 16,
+    /** An intersection reads this many entries after each jump, because the next few are cheap. */
+    entriesPerJump: 8,
+  },
+
   tables: {
     /** The limits of one command, across all its tables. Its writes stay in memory until it has succeeded. */
     maxWrites: 10_000,

@@ -93,9 +93,15 @@ export class Draft {
    * quadratic time.
    */
   #trimmedRanges: Map<string, RowRange> | undefined;
+  #replaceCount = 0;
 
   constructor(store: MachineStore) {
     this.store = store;
+  }
+
+  /** Rises with each change after which a scan must not continue. */
+  get revision(): number {
+    return this.#replaceCount + (this.emptiedTables?.size ?? 0);
   }
 
   find(key: RowKey): MachineRow | undefined {
@@ -106,6 +112,7 @@ export class Draft {
   /** Like `MachineRows.replace`. */
   replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const change = this.#rows.get(key);
+    this.#replaceCount += 1;
     if (change) change.after = after;
     else this.#rows.set(key, { before, after });
     if (after) this.#written?.set(key, after);

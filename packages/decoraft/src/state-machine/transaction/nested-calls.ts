@@ -28,6 +28,7 @@ import {
   isIndex,
   LIST_KEYS,
   mergePages,
+  toListedItem,
 } from '../../protocol/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { findRealm, runInContext } from '../realm/realm.js';
@@ -40,7 +41,7 @@ import {
 } from '../realm/sources.js';
 import { ABORTED } from '../fields/undo-log.js';
 import { detachError } from '../replica/common/entry-result.js';
-import type { PartRunner } from '../replica/live/live-run.js';
+import type { LiveRun, PartRunner } from '../replica/live/live-run.js';
 import type { Obstacles } from '../replica/execution/obstacles.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
@@ -61,6 +62,7 @@ import { type Origin, refuseCall } from './receivers.js';
 import { type CallContext, getSources } from '../realm/context.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
 import { EntityVisit } from '../store/entities/entity-visit.js';
+import { type Predicate, takePredicate } from '../store/pages/page-scan.js';
 import type { Invocation } from '../replica/execution/invocation.js';
 import type { Changes, InstanceChange } from './changes.js';
 import type { CommandGroup } from './group.js';
@@ -87,6 +89,7 @@ interface Frame extends Origin, PartitionedCaller {
   readonly depth: number;
   /** Whether an access rule is running, in this frame or around it. */
   readonly isInRule: boolean;
+  callCount: number;
 }
 
 type Callee = Pick<Frame, 'kind' | 'machine'> & Partial<Pick<Frame, 'partition'>>;
@@ -112,6 +115,10 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     this.#group = group;
     this.#root = root;
     this.#frame = createRootFrame(root);
+  }
+
+  get callCount(): number {
+    return this.#frame.callCount;
   }
 
   get principal(): Principal | undefined {
@@ -210,21 +217,38 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     });
   }
 
-  list(target: RefTarget, range: unknown): unknown {
-    return this.#guard(() => {
-      const { codec } = this.#group;
+  list(target: RefTarget, options: unknown): unknown {
+    const { codec } = this.#group;
+    const getPage = this.#guard((): (() => unknown) => {
       const bound = this.#findIndex(target);
+      const { range, where } = takePredicate(options, bound.where);
       checkIndexRange(range, bound.where);
       const copy = codec.decode(codec.encode(range)) as IndexRange;
       checkArguments(bound.operation, bound.types, [copy], bound.where);
-      return this.#requestIndex('list', bound, copy, target);
+      const request = this.#toIndexRequest('list', bound, copy);
+      if (where) return this.#prepareFiltered(request, target, where);
+      const page = this.#request(request, target);
+      return () => page;
     });
+    // A predicate is the caller's own code, so its errors are not those of a nested call.
+    return getPage();
+  }
+
+  /** A predicate has no ID under which a live query could remember its page. So the caller itself reads the entries. */
+  #prepareFiltered(request: Request, target: RefTarget, where: Predicate<unknown>): () => unknown {
+    const { bound, readArguments } = request;
+    const range = readArguments()[0] as IndexRange;
+    this.#admit(request, target);
+    if (range.count) refuseCall(`${bound.where}: only a prefix has a count; omit where`);
+    const read = this.#openIndex(bound).select(range);
+    const decode = (value: Uint8Array): unknown => this.#group.codec.decode(value);
+    return () => mergePages([read((item) => where(toListedItem(item, decode)))], range, decode);
   }
 
   count(target: RefTarget, prefix: unknown): number {
     return this.#guard(() => {
       const range = { prefix: copyValue(this.#group.codec, prefix), limit: 1 } as IndexRange;
-      return this.#requestIndex('count', this.#findIndex(target), range, target) as number;
+      return this.#request(this.#toIndexRequest('count', this.#findIndex(target), range), target) as number;
     });
   }
 
@@ -276,6 +300,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   #guard<Result>(work: () => Result): Result {
     if (this.#isDoomed) throw this.#failure;
     const { obstacles } = this.#root;
+    this.#frame.callCount += 1;
     try {
       const { maxDepth } = this.#group.semantics.nestedCalls;
       if (this.#frame.depth >= maxDepth)
@@ -300,18 +325,29 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     }
   }
 
-  #requestIndex(
-    action: 'list' | 'count',
-    bound: BoundOperation,
-    range: IndexRange,
-    target: RefTarget,
-  ): unknown {
+  #toIndexRequest(action: 'list' | 'count', bound: BoundOperation, range: IndexRange): Request {
     assertReachesIndex(this.#frame, bound, range.prefix);
-    return this.#request({ action, bound, key: undefined, readArguments: () => [range] }, target);
+    return { action, bound, key: undefined, readArguments: () => [range] };
   }
 
-  #request(request: Request, { isGuarded }: RefTarget): unknown {
-    const { codec, features, live } = this.#group;
+  /** The running live query, if it remembers its parts. */
+  get #sharingRun(): LiveRun | undefined {
+    const { run } = this.#group.live;
+    return run?.sharesParts && !run.hasReachedLimit ? run : undefined;
+  }
+
+  #request(request: Request, target: RefTarget): unknown {
+    const { codec } = this.#group;
+    const run = this.#sharingRun;
+    this.#admit(request, target);
+    if (!run) return this.#perform(request);
+    const part = toPart('nested', request, encodeArguments(codec, request), this.#frame.isInRule);
+    return copyAgain(codec, run.use(part, this));
+  }
+
+  /** @throws DecoraftError `PermissionDenied` */
+  #admit(request: Request, { isGuarded }: RefTarget): void {
+    const { codec, features } = this.#group;
     const { guard } = features;
     const { isInRule } = this.#frame;
     // A rule reads without checks, because rules that depend on each other would never end.
@@ -319,18 +355,15 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       isGuarded &&
       !isInRule &&
       guard?.admitsEverybody(toAccessRequest(request, request.bound.machine)) === false;
-    if (!live.run?.sharesParts || live.run.hasReachedLimit) {
-      if (needsCheck) this.#checkAccess(request);
-      return this.#perform(request);
-    }
-    const args = encodeArguments(codec, request);
-    if (needsCheck) {
-      // The rule of an entity does not see the arguments.
-      const check = toPart('check', request, request.key === undefined ? args : '', isInRule);
-      const refusal = copyAgain(codec, live.run.use(check, this)) as Refusal | undefined;
-      if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
-    }
-    return copyAgain(codec, live.run.use(toPart('nested', request, args, isInRule), this));
+    if (!needsCheck) return;
+    const run = this.#sharingRun;
+    if (!run) return this.#checkAccess(request);
+    // The rule of an entity does not see the arguments.
+    const args = request.key === undefined ? encodeArguments(codec, request) : '';
+    const refusal = copyAgain(codec, run.use(toPart('check', request, args, isInRule), this)) as
+      | Refusal
+      | undefined;
+    if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
   }
 
   #checkAccess(request: Request): void {
@@ -438,7 +471,16 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const outer = this.#frame;
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
     const isInRule = outer.isInRule || kind === 'access rule';
-    this.#frame = { machine, isLogged: outer.isLogged, kind, outer, depth, isInRule, partition };
+    this.#frame = {
+      machine,
+      isLogged: outer.isLogged,
+      kind,
+      outer,
+      depth,
+      isInRule,
+      partition,
+      callCount: 0,
+    };
     try {
       return runInContext(context, work);
     } finally {
@@ -504,7 +546,16 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
 function createRootFrame({ isLogged, machine, obstacles }: Root): Frame {
   const kind = obstacles ? 'command' : 'query';
-  return { machine, isLogged, kind, outer: undefined, depth: 0, isInRule: false, partition: undefined };
+  return {
+    machine,
+    isLogged,
+    kind,
+    outer: undefined,
+    depth: 0,
+    isInRule: false,
+    partition: undefined,
+    callCount: 0,
+  };
 }
 
 const isSameInstance = (

@@ -4,11 +4,11 @@
 /** The operations of `Faulty` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Faulty
-qry byCredits($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: number; value: number }[];
-  next?: string; isIncomplete?: true }
+qry byCredits($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: number; value: number }[]; next?: string }
 cmd refund(): number
 internal cmd refundLater(): void
 cmd damage(part: string): void

@@ -5,12 +5,14 @@
  * Direct calls, HTTP, live queries, subscriptions, `ref` and the steps of workflows only differ in when they need it.
  */
 import {
+  copyKey,
   copyPrincipal,
   EVERY_USER,
   findMissingRole,
   runUserCode,
   isTrusted,
   type KeyPart,
+  listKeyParts,
   type Principal,
   rethrowFault,
 } from '../../../base/index.js';
@@ -76,7 +78,8 @@ function findAccess({ machine: { instance }, method, range }: AccessRequest) {
 
 /** The prefix alone decides on an index, because no other option of a range can widen it. */
 function getPrefix({ range }: AccessRequest): readonly KeyPart[] {
-  return [range?.prefix ?? []].flat();
+  const { prefix = [] } = range!;
+  return listKeyParts(copyKey(prefix));
 }
 
 /**

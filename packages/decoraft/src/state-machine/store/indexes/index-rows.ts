@@ -19,7 +19,7 @@ import {
   NO_BYTES,
   type RowKey,
 } from '../../../base/index.js';
-import { encodePrefix, listPrefixes, toPrefixRange } from '../../../rows/index.js';
+import { encodePrefix, hasNullPart, listPrefixes, toPrefixRange } from '../../../rows/index.js';
 import type { Entries, StoredEntry } from '../../replica/common/stored-entries.js';
 import { DUPLICATE, ENTRY, ENTRY_FAILURE, PREFIX_COUNT } from '../keys.js';
 import type { Draft } from '../row-changes.js';
@@ -187,7 +187,8 @@ export class IndexRows {
     if (countPrefix !== undefined)
       for (const prefix of listPrefixes(key, countPrefix))
         this.addCount(PREFIX_COUNT + index + prefix, change);
-    if (!isUnique) return;
+    // As in SQL, a null stands for a missing value, which collides with no other.
+    if (!isUnique || hasNullPart(key)) return;
     const mark = this.#toMark(entry);
     const before = this.#draft.find(mark)?.value;
     const mayChange = change > 0 ? before === undefined : before !== undefined;

@@ -161,7 +161,7 @@ export class MachineIndexes {
     if (partition === undefined || ownership.holdsPartition(partition)) return undefined;
     const { id = '' } = this.#active.all.find((each) => each.name === name) ?? {};
     const children = ownership.children.filter((child) => hasSlot(child, getSlot(partition)));
-    return { id, items: [], end: null, isIncomplete: false, children, ...(range.count && { count: 0 }) };
+    return { id, items: [], end: null, children, ...(range.count && { count: 0 }) };
   }
 }
 

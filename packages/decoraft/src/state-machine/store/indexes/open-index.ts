@@ -1,33 +1,29 @@
-import { DecoraftError, type RowKey, type RowRange } from '../../../base/index.js';
+import { DecoraftError, type RowKey } from '../../../base/index.js';
 import {
   checkIndexRange,
   createBuildingError,
   findIndexPartition,
   type IndexRange,
-  MAX_PAGE_BYTES,
   type OperationTable,
-  parseCursors,
   type PartItem,
   type PartPage,
 } from '../../../protocol/index.js';
-import { decodeKey, decodeText, type RowDecoder, toRowRange } from '../../../rows/index.js';
+import { decodeKey, decodeText, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { ENTRY } from '../keys.js';
+import { PageScan, type PageSource, type Predicate } from '../pages/page-scan.js';
 import type { Draft } from '../row-changes.js';
 import { ID_LENGTH, type Index, IndexRows } from './index-rows.js';
-
-/** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
-const MAX_SKIPPED = 4_000;
 
 /** The memory of a decoded item, without its texts and bytes. */
 const ITEM_BYTES = 480;
 
-/** All pages share an item. The user's code only receives the copy that `mergePages` makes. */
+/** All pages share an item. The user's code only receives the copy that `toListedItem` makes. */
 const ITEMS: RowDecoder<PartItem> = {
   decode: ({ key, value }) => toItem(key, value.slice()),
   weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
 };
 
-/** Reads an index over entities. Both methods throw `InvalidArgument` for an invalid range. */
+/** Reads an index over entities. All methods throw `InvalidArgument` for an invalid range. */
 export class OpenIndex {
   readonly #draft: Draft;
   readonly #index: Index;
@@ -40,49 +36,50 @@ export class OpenIndex {
   }
 
   readPage(range: IndexRange): PartPage {
+    return this.select(range)();
+  }
+
+  /** Checks a range, and returns the function that reads its page. That function throws what `where` throws. */
+  select(range: IndexRange): (where?: Predicate<PartItem>) => PartPage {
     const { ownership } = this.#draft.store.core.features;
     const { id, name, place } = this.#index;
     const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
     if (range.count && !isOfOnePartition && ownership.isPurging)
       throw createBuildingError(`the counts of ${place} still include the entities that a split has moved`);
     checkIndexRange(range, place);
-    const selected = toRowRange(
-      { base: ENTRY + id, kind: 'index', place },
-      range,
-      parseCursors(id, range, place),
-    );
-    return {
-      id,
-      ...this.#readItems(selected, range.limit),
-      isIncomplete: new IndexRows(this.#draft).listFailed(id, 1).length > 0,
-      children: isOfOnePartition ? [] : ownership.children,
-      ...(range.count && { count: this.count(range) }),
+    const source: PageSource<PartItem> = {
+      base: ENTRY + id,
+      kind: 'index',
+      place,
+      draft: this.#draft,
+      orderId: id,
+      isEmpty: !ownership.holdsAnyKey,
+      read: (row) => this.#readItem(row),
     };
+    const scan = new PageScan(source, range);
+    const count = range.count ? this.count(range) : undefined;
+    return (where) => ({
+      id,
+      ...scan.read(where),
+      children: isOfOnePartition ? [] : ownership.children,
+      ...(count !== undefined && { count }),
+    });
   }
 
-  count({ max, min, prefix = [], startsWith }: IndexRange): number {
-    if ([max, min, startsWith].every((filter) => filter === undefined))
+  count({ intersect, max, min, prefix = [], startsWith }: IndexRange): number {
+    if ([intersect, max, min, startsWith].every((filter) => filter === undefined))
       return new IndexRows(this.#draft).count(this.#index, prefix);
-    const message = `${this.#index.place}: only a prefix has a count; omit min, max and startsWith`;
+    const message = `${this.#index.place}: only a prefix has a count; omit min, max, startsWith and intersect`;
     throw new DecoraftError('InvalidArgument', message);
   }
 
-  #readItems(selected: RowRange, limit: number): Pick<PartPage, 'end' | 'items'> {
-    const { store } = this.#draft;
-    const { ownership } = store.core.features;
-    const items: PartItem[] = [];
-    let skipped = 0;
-    let bytes = 0;
-    for (const row of ownership.holdsAnyKey ? this.#draft.scan(selected, limit + 1) : []) {
-      const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
-      const [position, entity, , value] = item;
-      if (ownership.holds(store.id, entity)) items.push(item);
-      else skipped += 1;
-      bytes += position.length + value.length;
-      if (items.length > limit || skipped >= MAX_SKIPPED || bytes >= MAX_PAGE_BYTES)
-        return { items, end: position };
-    }
-    return { items, end: null };
+  /** Entities that a split has moved stay stored until they are purged. */
+  #readItem(row: MachineRow) {
+    const { core, id } = this.#draft.store;
+    const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
+    const [position, entity, , value] = item;
+    const isHeld = core.features.ownership.holds(id, entity);
+    return { item: isHeld ? item : undefined, bytes: position.length + value.length };
   }
 }
 

@@ -6,11 +6,11 @@ import {
   KEY_FILTERS,
   type KeyRange,
   type OrderedKey,
-  type PageRequest,
+  type PagePredicate,
   type RowKey,
   type SelectionOptions,
 } from '../../../base/index.js';
-import { formatCursor, MAX_PAGE_BYTES, parseCursors } from '../../../protocol/index.js';
+import { formatCursor } from '../../../protocol/index.js';
 import {
   decodeKey,
   encodeKey,
@@ -24,6 +24,7 @@ import type { TablePage } from '../../api/table.js';
 import { listIndexKeys } from '../../fields/table-fields.js';
 import type { Index } from '../indexes/index-rows.js';
 import { ENTRY, VALUES } from '../keys.js';
+import { type PageRange, PageScan, type PageSource, takePredicate } from '../pages/page-scan.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { TableRows } from './table-rows.js';
 
@@ -42,9 +43,10 @@ const RANGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
   table: { filters: KEY_FILTERS, others: ['after', 'reverse', 'limit'] },
   index: { filters: INDEX_FILTERS, others: ['after', 'reverse', 'limit'] },
 };
+const PAGE_OTHERS = ['after', 'through', 'reverse', 'limit', 'maxScanned'];
 const PAGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
-  table: { filters: KEY_FILTERS, others: ['after', 'through', 'reverse', 'limit'] },
-  index: { filters: INDEX_FILTERS, others: ['after', 'through', 'reverse', 'limit'] },
+  table: { filters: [...KEY_FILTERS, 'intersect', 'where'], others: PAGE_OTHERS },
+  index: { filters: [...INDEX_FILTERS, 'intersect', 'where'], others: PAGE_OTHERS },
 };
 
 /**
@@ -89,25 +91,27 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
     return items;
   }
 
-  page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<Item> {
+  page(range: PageRange & PagePredicate<Item>): TablePage<Item> {
     const { base, kind, place } = this;
     // All cursors of this order begin with its ID. A cursor of another list, or of a replaced index, is refused.
     const orderId = hash128(new TextEncoder().encode(place + base)).slice(0, 8);
     checkSelection(place, range, PAGE_OPTIONS[kind]);
-    const selected = toRowRange(this, range, parseCursors(orderId, range, place));
-    const items: Item[] = [];
-    let bytes = 0;
-    let lastPosition = '';
-    // The scan reads one row more than the limit. If that row exists, the page needs a `next`.
-    for (const found of this.#rows.scan(selected, range.limit + 1)) {
-      const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
-      if (isFull) return { items, next: formatCursor(orderId, lastPosition) };
-      const content = this.#getContent(found);
-      items.push(this.#decode(content, found) as Item);
-      lastPosition = this.#rows.getPosition(found, base);
-      bytes += lastPosition.length + content.valueBytes;
-    }
-    return { items };
+    const { draft, head } = this.#rows;
+    const source: PageSource<Item> = {
+      base: (head?.prefix ?? '') + base,
+      kind,
+      place,
+      draft,
+      orderId,
+      isEmpty: !head,
+      read: (found) => {
+        const content = this.#getContent(found);
+        const bytes = found.key.length - source.base.length + content.valueBytes;
+        return { item: this.#decode(content, found) as Item, bytes };
+      },
+    };
+    const { end, items } = new PageScan(source, range).read(takePredicate(range, place).where);
+    return end === null ? { items } : { items, next: formatCursor(orderId, end) };
   }
 
   /** Only an index has counts. */

@@ -1,5 +1,5 @@
 /** Encodes a table's row, and reads it from its bytes or from the cache. Each read returns new objects. */
-import { ByteReader, ByteWriter, type OrderedKey } from '../../../base/index.js';
+import { ByteReader, ByteWriter, copyKey, type OrderedKey } from '../../../base/index.js';
 import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { decodeState } from '../../fields/decoder.js';
 import { weighCached } from '../../fields/memory.js';
@@ -80,7 +80,7 @@ class DecodedContent implements RowContent {
   }
 
   readKey(): OrderedKey {
-    return typeof this.key === 'object' ? [...this.key] : this.key;
+    return copyKey(this.key);
   }
 
   readValue(): unknown {

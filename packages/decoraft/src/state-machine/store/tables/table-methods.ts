@@ -2,12 +2,13 @@ import {
   DecoraftError,
   type KeyRange,
   type OrderedKey,
-  type PageRequest,
+  type PagePredicate,
   type RowKey,
 } from '../../../base/index.js';
 import { encodeKey } from '../../../rows/index.js';
 import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
 import { encodeRow } from '../../fields/table-fields.js';
+import type { PageRange } from '../pages/page-scan.js';
 import { type DecodedRow, type IndexedRow, RowOrder } from './ranges.js';
 import { readContent } from './row-content.js';
 import type { TableRows } from './table-rows.js';
@@ -68,7 +69,7 @@ export class OpenTable implements AnyTable {
     return new RowOrder(this.#rows).range(range);
   }
 
-  page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<DecodedRow> {
+  page(range: PageRange & PagePredicate<DecodedRow>): TablePage<DecodedRow> {
     return new RowOrder(this.#rows).page(range);
   }
 
