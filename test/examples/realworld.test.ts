@@ -71,10 +71,8 @@ describe('the machines', () => {
     expect(articles.get('raft').read()).toMatchObject({ favorited: true, favoritesCount: 105 });
     signIn('ada');
     articles.get('raft').remove();
-    // The first command has removed fan-0, but not fan-99.
     for (const fan of ['fan-0', 'fan-99'])
       expect(site.list(PAGE, 'favorited', fan)).toEqual({ articles: [], articlesCount: 0 });
-    site.$advance(1);
     signIn('root', 'decoraft:admin');
     expect([fans.lists.count(), articles.lists.count()]).toEqual([0, 0]);
   });

@@ -51,6 +51,7 @@ const MACHINE_MEMBERS: ReadonlySet<string> = new Set([
   'scheduleReserved',
   'cancel',
   'declareOwner',
+  'sendEach',
 ]);
 
 const OBJECT_MEMBERS: ReadonlySet<string> = new Set([

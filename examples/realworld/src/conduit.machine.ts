@@ -46,7 +46,7 @@ export class Article extends StateMachine {
   private lastCommentId = 0;
 
   @index({ countPrefix: 2 }) lists(): api.Listing {
-    if (!this.post) return { keys: [['removed', '', 0]], value: [] };
+    if (!this.post) return undefined;
     const { authorId, createdAt, tagList } = this.post;
     const lists = ['', ...tagList].flatMap((tag) => ['', authorId].map((id) => [`#${tag}`, id]));
     return { keys: lists.map(([kind, name]) => [kind!, name!, +createdAt]), value: tagList };
@@ -58,19 +58,16 @@ export class Article extends StateMachine {
   }
   @cmd({ input: api.draft }) publish(draft: api.Draft): void {
     if (this.key.includes(' ') || ref.exists(Article, 'articles', this.key)) throw new Error('bad slug');
+    if (ref.asSystem(Fan, 'fans').lists.count(['article', this.key]) > 0) throw new Error('slug in use');
     const now = new Date(this.context.time);
     this.post = { ...draft, authorId: this.context.principal.id, createdAt: now, updatedAt: now };
   }
   @cmd({ input: api.edits }) edit(edits: api.Edits): void {
     Object.assign(this.getPost(), edits, { updatedAt: new Date(this.context.time) });
   }
-  // decoraft-allow deferred-command-public: it removes 100 fans at a time, and is safe to repeat.
   @cmd remove(): void {
-    this.post = undefined;
-    const { items, next } = ref.asSystem(Fan, 'fans').lists({ prefix: ['article', this.key], limit: 100 });
-    for (const { entity } of items) ref.asSystem(Fan, 'fans', entity).mark(false);
-    if (next) this.schedule(0, 'remove');
-    else this.destroy();
+    this.sendEach(Fan, 'fans', { index: 'lists', prefix: ['article', this.key] }).mark(false);
+    this.destroy();
   }
   @cmd favorite(isOn: boolean): void {
     this.getPost();
@@ -144,11 +141,10 @@ function listArticles(kind: string, names: string[], { limit, offset }: api.Page
   const pages = names.map((name) => list({ ...range, prefix: [kind, name] }));
   const entries = pages.flatMap(({ items }) => items).toSorted((a, b) => b.key[2] - a.key[2]);
   const slugs = entries.slice(offset, offset + limit).map(({ entity }) => entity.split(' ')[0]!);
-  // A removed article loses its fans in several commands. Do not count it as a favourite meanwhile.
-  const removed = kind === 'favorited' ? lists({ prefix: ['removed'], limit: 100 }).items : [];
-  const stale = removed.filter(({ entity }) => ref.exists(Fan, 'fans', `${entity} ${names[0]}`));
-  const articlesCount = pages.reduce((sum, { count = 0 }) => sum + count, 0) - stale.length;
-  return { articles: slugs.flatMap((slug) => ref(Article, 'articles', slug).read() ?? []), articlesCount };
+  const articles = slugs.flatMap((slug) => ref(Article, 'articles', slug).read() ?? []);
+  // A removed article loses its fans in the background. Do not count it as a favourite meanwhile.
+  const removedCount = slugs.length - articles.length;
+  return { articles, articlesCount: pages.reduce((sum, { count = 0 }) => sum + count, 0) - removedCount };
 }
 
 function findUser(username: string): string | undefined {

@@ -119,6 +119,10 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>>
       summary: 'Run a command.',
       load: async () => (await import('./cluster/machines.js')).callCommand,
     },
+    each: {
+      summary: 'Run a command on each entity in a range.',
+      load: async () => (await import('./cluster/each.js')).eachCommand,
+    },
     watch: {
       summary: 'Print events as they happen.',
       load: async () => (await import('./cluster/machines.js')).watchCommand,
@@ -168,7 +172,7 @@ const COMMANDS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>>
       load: async () => (await import('./cluster/dashboards.js')).dashboardCommand,
     },
     messages: {
-      summary: 'List dead letters and waiting messages; retry or discard them.',
+      summary: 'List failed, waiting and running messages; retry or discard them.',
       load: async () => (await import('./cluster/messages.js')).messagesCommand,
     },
     runs: {

@@ -17,6 +17,7 @@ import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { MEMOS } from './list/memos.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
+import { RANGES } from './list/ranges.js';
 import { READ_ONLY } from './list/read-only.js';
 import { PARTITIONS } from './list/partitions.js';
 import { PLACEMENT } from './list/placement.js';
@@ -55,6 +56,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MEMOS,
   ...READ_ONLY,
   ...PARTITIONS,
+  ...RANGES,
   ...WORKFLOWS,
   ...SECRETS,
   ...DUMPS,

@@ -50,6 +50,17 @@ test.each(seeds(1))('repairs lose no write, also during a split: seed %i', { tag
   expectNoViolation(seed, 'repairs splits nodes=4 maxSplits=1 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))(
+  'ranges end through rollbacks, a split and a restore: seed %i',
+  { tags: 'long' },
+  (seed) =>
+    expectNoViolation(
+      seed,
+      'ranges rollbacks splits backups nodes=4 maxSplits=1 durationMs=4000',
+      'transfer snapshot',
+    ),
+);
+
 test('imports overwrite only on request, and awaited messages have run', async () => {
   const focus = 'imports messages messageWaitShare=0.2 nodes=1 clients=2 thinkMs=80 durationMs=2000';
   const { counts, violation } = await new Swarm(1, focus).run();

@@ -301,10 +301,11 @@ export class Unit implements Route {
     return true;
   }
 
-  /** Writes `this.send(Receiver, …).command` or `ref(Receiver, …).method`, without the code of the receiver. */
+  /** Writes `this.send(Receiver, …).command`, its `sendEach` or `ref(Receiver, …).method`, without the code of the receiver. */
   #writeMessage(call: ts.Node, command?: ts.MemberName): boolean {
     if (!ts.isCallExpression(call)) return false;
-    const verb = this.#findRef(call.expression) ?? (this.#isOwnCall(call, 'send') && 'send');
+    const sending = ['send', 'sendEach'].find((name) => this.#isOwnCall(call, name));
+    const verb = this.#findRef(call.expression) ?? sending;
     // The result of `exists` is not a receiver, so its properties are ordinary ones.
     if (!verb || (verb === 'ref.exists' && command)) return false;
     const { checker } = this.#context.bindings;
@@ -313,10 +314,10 @@ export class Unit implements Route {
     const type = symbol && checker.getDeclaredTypeOfSymbol(symbol);
     const name = command ? ((type && findFirstName(type, command.text)) ?? command.text) : '*';
     const method = verb === 'ref.exists' ? LIST_KEYS.name : name;
-    if (verb === 'send') this.defers.push(`${symbol?.name ?? ''}.${name}`);
+    if (sending) this.defers.push(`${symbol?.name ?? ''}.${name}`);
     else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
     const registeredName = this.#writeReceiver(call);
-    if (verb !== 'send' && registeredName !== undefined) this.receiverNames.push(registeredName);
+    if (!sending && registeredName !== undefined) this.receiverNames.push(registeredName);
     this.#tokens.push(`${verb} ${name} ${address.length}`);
     address.forEach(this.#write);
     return true;

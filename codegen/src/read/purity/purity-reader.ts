@@ -404,7 +404,7 @@ function getCallEffect({ expression }: ts.CallExpression, own: OwnMembers): Effe
   if (target.kind === ts.SyntaxKind.ThisKeyword) {
     if (name === 'schedule' || name === 'scheduleReserved' || name === 'cancel') return 'schedules';
     if (own.commands.has(name)) return 'calls-command';
-    return name === 'send' || name === 'destroy' ? 'schedules' : undefined;
+    return name === 'send' || name === 'sendEach' || name === 'destroy' ? 'schedules' : undefined;
   }
   if (name !== 'notify' || !ts.isCallExpression(target)) return undefined;
   const source = target.expression;

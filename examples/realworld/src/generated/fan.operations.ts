@@ -22,7 +22,7 @@ export const Fan: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../conduit.machine.ts': 'a4dcb8e6',
+    '../conduit.machine.ts': '8a8005c5',
     '../types.ts': '53516f19',
     zod: '4.6.7',
   },

@@ -6,13 +6,12 @@ import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'd0a052b70d05',
+    id: '224400507c5e',
     release: 1,
     fingerprint: {
       hooks: 'd08928d98354',
       'reads Article.*': 'true',
       'reads Article.read': 'true',
-      'reads Fan.$keys': 'true',
       'reads Fan.lists': 'true',
       'reads User.isFollowing': 'true',
       'reads User.read': 'true',
@@ -25,7 +24,7 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
     'users',
   ],
   sources: {
-    '../conduit.machine.ts': 'a4dcb8e6',
+    '../conduit.machine.ts': '8a8005c5',
     '../types.ts': '53516f19',
     '../words.ts': '4ff38680',
     stemmer: '2.0.1',

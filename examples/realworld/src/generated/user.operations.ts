@@ -16,7 +16,7 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b451cbf4e9a3',
+    id: '14d349bdcc9e',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -35,7 +35,6 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       'calls User.username': 'true',
       'reads Article.*': 'true',
       'reads Article.read': 'true',
-      'reads Fan.$keys': 'true',
       'reads Fan.lists': 'true',
     },
   },
@@ -45,7 +44,7 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
     'users',
   ],
   sources: {
-    '../conduit.machine.ts': 'a4dcb8e6',
+    '../conduit.machine.ts': '8a8005c5',
     '../types.ts': '53516f19',
     zod: '4.6.7',
   },

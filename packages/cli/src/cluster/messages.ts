@@ -1,3 +1,4 @@
+import { Option } from 'commander';
 import { escapeControls } from 'decoraft/internal/base';
 import type { MessageList, MessageSelection } from 'decoraft/internal/server';
 import type { MessageRecord } from 'decoraft/server';
@@ -9,18 +10,23 @@ import { listGroups, visit } from './groups.js';
 type Filter = Omit<MessageSelection, 'state'>;
 type State = MessageSelection['state'];
 
-const NOUNS = { failed: 'dead letter', waiting: 'waiting message' } as const;
+const NOUNS = { failed: 'dead letter', waiting: 'waiting message', running: 'running range' } as const;
 
 export const messagesCommand = defineClusterCommand({
   description:
-    'Lists the messages and timers that have failed or wait, in all groups and their parts. With an ID ' +
-    'such as main/12, shows one in full. Exits with 1 if a group does not respond.',
+    'Lists the messages and timers that have failed or wait, and the running ranges of sendEach, in all groups ' +
+    'and their parts. With an ID such as main/12, shows one in full. Exits with 1 if a group does not respond.',
   define: (command) =>
     command
       .argument('[id]')
       .option('--command <name>', 'Only those for this machine, or machine.method.')
-      .option('--key <key>', 'Only those for this entity.')
+      .option('--key <key>', 'Only those for this entity, or for this range as the list shows it.')
       .option('--waiting', 'Only those that wait. Without it, a change only affects dead letters.')
+      .addOption(
+        new Option('--running', 'Only the running ranges. With --discard, cancels them.').conflicts(
+          'waiting',
+        ),
+      )
       .option('--retry', 'Run the selected messages again.')
       .option('--discard', 'Delete the selected messages for good.')
       .option('--all', 'Confirms a change without an ID, a command or a key.'),
@@ -36,7 +42,7 @@ export const messagesCommand = defineClusterCommand({
     const action = parseAction(options, filter);
     const groups = group === undefined ? await listGroups(invocation) : [group];
     if (!action) return show(invocation, groups, filter);
-    const state = options['waiting'] ? 'waiting' : 'failed';
+    const state = findState(options) ?? 'failed';
     let count = 0;
     const exitCode = await visit(invocation, groups, async (admin) => {
       count += await admin.resolveMessages(action, { ...filter, state });
@@ -48,6 +54,10 @@ export const messagesCommand = defineClusterCommand({
     return exitCode;
   },
 });
+
+function findState(options: Invocation['options']): State | undefined {
+  return (['waiting', 'running'] as const).find((state) => options[state]);
+}
 
 function parseId(id: string | undefined): { group?: string; from?: number; to?: number } {
   if (id === undefined) return {};
@@ -65,7 +75,8 @@ function parseAction(options: Invocation['options'], filter: Filter): 'retry' | 
 }
 
 async function show(invocation: Invocation, groups: readonly string[], filter: Filter): Promise<ExitCode> {
-  const states: readonly State[] = invocation.options['waiting'] ? ['waiting'] : ['failed', 'waiting'];
+  const only = findState(invocation.options);
+  const states: readonly State[] = only ? [only] : ['failed', 'waiting', 'running'];
   const lists: (MessageList & { group: string; state: State })[] = [];
   const exitCode = await visit(invocation, groups, async (admin, group) => {
     for (const state of states) {
@@ -86,10 +97,13 @@ function describeCount(state: State, count: number): string {
 }
 
 function describeRecord(group: string, record: MessageRecord): readonly string[] {
-  const { args, command, error, id, key, kind, sender, timeMs } = record;
+  const { args, command, error, id, key, kind, reached, sender, timeMs } = record;
+  const receiver =
+    reached === undefined ? `the key ${key}` : `each of ${key}: ${formatNumber(reached)} reached`;
+  const withoutError = reached === undefined ? 'not tried since the restart' : 'in progress';
   return [
     `  ${group}/${id}  ${new Date(timeMs).toISOString()}  ${kind} from ${sender}`,
-    `    ${command}(${args})${key === undefined ? '' : ` for the key ${key}`}`,
-    `    ${error ? `${error.code}: ${error.message}` : 'not tried since the restart'}`,
+    `    ${command}(${args})${key === undefined ? '' : ` for ${receiver}`}`,
+    `    ${error ? `${error.code}: ${error.message}` : withoutError}`,
   ].map(escapeControls);
 }

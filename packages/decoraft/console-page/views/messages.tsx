@@ -12,8 +12,10 @@ type State = MessageSelection['state'];
 const STATES = {
   failed: { noun: 'dead letter', tone: 'bad', actions: ['retry', 'discard'] },
   waiting: { noun: 'waiting message', tone: 'warn', actions: ['discard'] },
+  running: { noun: 'running range', actions: ['discard'] },
 } as const;
 const ALL_STATES = Object.keys(STATES) as State[];
+const PROBLEM_STATES = ['failed', 'waiting'] as const;
 
 const ACTIONS = {
   retry: { verb: 'Retry', effect: 'Each runs once more. A message that fails again returns to this list.' },
@@ -32,7 +34,7 @@ const describeCount = (state: State, count: number): string =>
   `${formatNumber(count)} ${STATES[state].noun}${count === 1 ? '' : 's'}`;
 
 export function listMessageProblems({ messages, name }: GroupRecord): readonly Problem[] {
-  return ALL_STATES.filter((state) => messages[state] > 0).map((state) => ({
+  return PROBLEM_STATES.filter((state) => messages[state] > 0).map((state) => ({
     tone: STATES[state].tone,
     source: 'Messages',
     subject: name,
@@ -49,9 +51,10 @@ export const Messages = (props: ViewProps) => (
   </>
 );
 
-const renderCall = ({ args, command, error }: MessageRecord) => (
+const renderCall = ({ args, command, error, reached }: MessageRecord) => (
   <>
     <CallText name={command} args={args} />
+    {reached !== undefined && <div class="muted">Entities reached: {formatNumber(reached)}</div>}
     <div class="bad message">{error?.message}</div>
   </>
 );

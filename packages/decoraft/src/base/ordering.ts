@@ -75,7 +75,7 @@ export function compareText(left: string, right: string): number {
 
 /** An entry of a {@link WaitQueue}. */
 export interface WaitQueueEntry<Item> {
-  readonly item: Item;
+  item: Item;
   /** Whether the entry is still queued. */
   isQueued: boolean;
   /** The neighbours in the queue. */

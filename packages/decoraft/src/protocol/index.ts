@@ -60,6 +60,8 @@ export {
   OPERATOR_NAME,
   parseRowKey,
   toEditCall,
+  SEND_EACH,
+  toEachCall,
   toInternalCall,
 } from './operator-calls.js';
 export {
@@ -304,6 +306,7 @@ export {
   type MessageSelection,
   type StableError,
   readMessageSelection,
+  type RangeSelection,
   type ResolveMessagesProposal,
   writeMessageSelection,
 } from './messages.js';

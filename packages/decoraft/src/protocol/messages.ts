@@ -5,29 +5,39 @@ import {
   checkFilters,
   type ErrorCode,
   is,
+  type KeyRange,
   parseOptions,
 } from '../base/index.js';
 
 /** The most records of one list. */
 export const MAX_LISTED_MESSAGES = 100;
 
+/** Their positions are part of the log's format. */
+const STATES = ['waiting', 'failed', 'running'] as const;
+
+/** Selects entities by their keys in an index, or else by their own keys: see `StateMachine.sendEach`. */
+export interface RangeSelection extends Pick<KeyRange, 'max' | 'min' | 'prefix' | 'startsWith'> {
+  readonly index?: string;
+}
+
 /** Selects messages and timers in one part of a group. All given conditions apply, and none may be `undefined`. */
 export interface MessageSelection {
   /**
    * - `failed`: dead letters, whose command has thrown or can never fit.
    * - `waiting`: those that a transient condition holds up, and those after them for the same receiver.
+   * - `running`: the ranges of `sendEach` that have neither finished nor failed, also those that wait.
    */
-  readonly state: 'failed' | 'waiting';
+  readonly state: 'failed' | 'waiting' | 'running';
   /** The lowest and the highest {@link MessageRecord.id}. */
   readonly from?: number;
   readonly to?: number;
   /** `machine`, or `machine.method`. */
   readonly command?: string;
-  /** The key of the receiver. */
+  /** See {@link MessageRecord.key}. */
   readonly key?: string;
 }
 
-/** A message or timer that has failed or waits. */
+/** A message or timer that has failed or waits, or a range of `sendEach`. */
 export interface MessageRecord {
   /** Rises within one part of a group. A message gets a new one whenever it fails. */
   readonly id: number;
@@ -36,7 +46,7 @@ export interface MessageRecord {
   readonly sender: string;
   /** `machine.method` */
   readonly command: string;
-  /** The key of the receiver, if it is an entity. */
+  /** The key of the receiver, if it is an entity. For a range, its options as JSON. */
   readonly key: string | undefined;
   /** JSON values without the key, separated by commas. At most 2,048 characters, or a million in a list of one. */
   readonly args: string;
@@ -45,6 +55,8 @@ export interface MessageRecord {
   readonly timeMs: number;
   /** Why it has failed or waits. After a restart, `undefined` while it waits for the turn of its user. */
   readonly error: MessageError | undefined;
+  /** Only for a range: the number of entities in this part of the group to which it has sent its command. */
+  readonly reached?: number;
 }
 
 export interface MessageError {
@@ -80,7 +92,7 @@ export interface ResolveMessagesProposal {
 export function writeMessageSelection(writer: ByteWriter, selection: MessageSelection): ByteWriter {
   const type = is.options<MessageSelection>(
     {
-      state: is.oneOf('failed', 'waiting'),
+      state: is.oneOf('failed', 'waiting', 'running'),
       from: is.integer(0),
       to: is.integer(0),
       command: is.text,
@@ -91,16 +103,11 @@ export function writeMessageSelection(writer: ByteWriter, selection: MessageSele
   parseOptions('selection', type, selection);
   checkFilters('selection', selection, ['from', 'to', 'command', 'key']);
   const { command = '', from = 0, key = '', state, to = Number.MAX_SAFE_INTEGER } = selection;
-  return writer
-    .u8(Number(state === 'failed'))
-    .u53(from)
-    .u53(to)
-    .text(command)
-    .text(key);
+  return writer.u8(STATES.indexOf(state)).u53(from).u53(to).text(command).text(key);
 }
 
 export function readMessageSelection(reader: ByteReader): MessageSelection {
-  const state = reader.u8() === 1 ? 'failed' : 'waiting';
+  const state = STATES[reader.u8()] ?? 'waiting';
   const from = reader.u53();
   const to = reader.u53();
   const command = reader.text();

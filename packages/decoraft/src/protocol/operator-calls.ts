@@ -5,6 +5,7 @@
 import type { OrderedKey } from '../base/index.js';
 import { machineId, operationId } from './ids.js';
 import { fromText } from './json-values.js';
+import type { RangeSelection } from './messages.js';
 import type { Operation, Schema } from './schema.js';
 
 export const OPERATOR_NAME = 'decoraft.operator';
@@ -37,6 +38,14 @@ export const CALL_INTERNAL = /* @__PURE__ */ declare('call', {
   machine: { kind: 'string' },
   operation: { kind: 'number' },
   args: { kind: 'array', element: { kind: 'unknown' } },
+});
+
+/** Sends a command to each entity in a range. Returns the `MessageRecord.key` of that range. Part of the log's format. */
+export const SEND_EACH = /* @__PURE__ */ declare('each', {
+  machine: { kind: 'string' },
+  operation: { kind: 'number' },
+  args: { kind: 'array', element: { kind: 'unknown' } },
+  range: { kind: 'unknown' },
 });
 
 /** A field, or a value within a field, as an operator has seen it. */
@@ -98,6 +107,14 @@ export function toEditCall(seen: Omit<EditableValue, 'type'>, json: string): Cli
 /** Returns the command that runs an internal one. */
 export function toInternalCall({ args, key, machine, operation }: ClientCall): ClientCall {
   return toCall(CALL_INTERNAL, [machine, operation, args], machine, key);
+}
+
+/** Returns the command that sends another one to many entities. Its `args` have no key. */
+export function toEachCall(
+  { args, machine, operation }: Pick<ClientCall, 'args' | 'machine' | 'operation'>,
+  range: RangeSelection,
+): ClientCall {
+  return toCall(SEND_EACH, [machine, operation, args, range]);
 }
 
 function toCall(

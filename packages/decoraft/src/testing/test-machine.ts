@@ -353,7 +353,8 @@ class MachineDriver implements TestMachineControls {
         throw new DecoraftError(
           'InvalidArgument',
           `${this.#name} still has due work after ${count} entries at the same time; ` +
-            "give repeating timers a delay above 0, and let sessionEnded() stop returning 'more'",
+            "give repeating timers a delay above 0, and let sessionEnded() stop returning 'more'. " +
+            'For sendEach, test with fewer than 10,000 entities',
         );
       }
       this.#apply({ kind: 'advance-time' });
@@ -380,7 +381,15 @@ class MachineDriver implements TestMachineControls {
     if (operation.kind === 'qry') return unwrap(replica.query(call, this.#checkAccess));
     const acknowledged = replica.sessions.get(this.$session)?.lastApplied ?? 0;
     const origin = { session: this.$session, sequence: acknowledged + 1, acknowledged };
-    return this.#apply({ kind: 'command', origin, calls: [call] });
+    const result = this.#apply({ kind: 'command', origin, calls: [call] });
+    this.#finishRanges();
+    return result;
+  }
+
+  /** A test sees the effects of `sendEach` at once, like those of `send`. */
+  #finishRanges(): void {
+    const { messages } = this.#replica;
+    if (!messages.state.mailboxes.ranges.isEmpty) this.#runDueWork();
   }
 
   #apply(proposal: Proposal): unknown {

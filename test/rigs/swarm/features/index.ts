@@ -35,6 +35,7 @@ import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
 import { quotas } from './quotas.js';
 import { rollbacks } from './rollbacks.js';
+import { ranges } from './ranges.js';
 import { repairs } from './repairs.js';
 import { sagas } from './sagas.js';
 import { semantics } from './semantics.js';
@@ -72,6 +73,7 @@ export const FEATURES: readonly Feature[] = [
   divergence,
   damage,
   deadLetters,
+  ranges,
   events,
   namedSubscriptions,
   liveQueries,

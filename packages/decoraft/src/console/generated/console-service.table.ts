@@ -45,9 +45,10 @@ type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }
 type MessageList = { count: number; lastId: number; records: MessageRecord[] }
 type MessageRecord = { id: number; kind: "message" | "timer"; sender: string; command: string; key: string |
-  undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined }
-type MessageSelection = { state: "failed" | "waiting"; from?: number; to?: number; command?: string;
-  key?: string }
+  undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined;
+  reached?: number }
+type MessageSelection = { state: "failed" | "waiting" | "running"; from?: number; to?: number;
+  command?: string; key?: string }
 type MethodRecord = { name: string; kind: "cmd" | "qry" | "live" | "rule" | "rpc"; count: number;
   failures: number | undefined; totalMs: number; maxMs: number; live?: { viewers: number; results: number } |
   undefined; buckets: { boundMs: number; count: number }[] }

@@ -262,8 +262,8 @@ export class ClusterAdmin {
   }
 
   /**
-   * Lists the messages and timers that have failed or wait. Each part of a split group has its own: pass its
-   * name as the option `group`.
+   * Lists the messages and timers that have failed or wait, or the running ranges of `sendEach`. Each part of a split
+   * group has its own: pass its name as the option `group`.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid selection.
    */

@@ -1,5 +1,6 @@
 import {
   DecoraftError,
+  type KeyRange,
   type LoggedPrincipal,
   markCopy,
   type Principal,
@@ -7,9 +8,22 @@ import {
   type Secret,
   toPrincipal,
 } from '../../base/index.js';
-import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
+import type {
+  AnyIndexEntry,
+  ListedEntry,
+  OperationKind,
+  RangeSelection,
+  SessionId,
+  TimerId,
+} from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
-import { type ClassOf, completeAddress, type InstanceOf, type MachineAddress } from './names.js';
+import {
+  type ClassAddress,
+  type ClassOf,
+  completeAddress,
+  type InstanceOf,
+  type MachineAddress,
+} from './names.js';
 import { QUERY_CONTEXT } from './query-context.js';
 import { getContext } from '../realm/context.js';
 
@@ -101,7 +115,13 @@ export interface RequestedTimer {
   /** Whether the timer may use the reserve, see `StateMachine.scheduleReserved`. */
   readonly isReserved?: boolean;
   /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
-  readonly to?: { readonly machine: string; readonly key: string | undefined; readonly firstName: string };
+  readonly to?: {
+    readonly machine: string;
+    readonly key: string | undefined;
+    readonly firstName: string;
+    /** Takes the place of the key, see `StateMachine.sendEach`. */
+    readonly each?: RangeSelection;
+  };
   /** The own command that receives the outcome of a message, after these arguments: see `Message.reply`. */
   readonly reply?: Pick<RequestedTimer, 'args' | 'method'> & { readonly isDeferred: boolean };
   /** See `Message.isGuarded`. */
@@ -145,6 +165,41 @@ export type MessageSender<Machine> = {
       : never
   ]: Machine[Name] extends (...args: infer Args) => unknown ? (...args: Args) => void : never;
 };
+
+/** Selects entities by their own keys. Both bounds are inclusive. */
+interface RangeOfKeys {
+  readonly index?: never;
+  readonly prefix?: never;
+  readonly startsWith?: string;
+  readonly min?: string;
+  readonly max?: string;
+}
+
+/** Selects entities by their keys in one `@index` of their class. */
+type RangeOfIndex<Machine> = {
+  [Name in keyof Machine]-?: Machine[Name] extends (() => infer Entry extends AnyIndexEntry)
+    ? { readonly index: Name } & Pick<
+        KeyRange<ListedEntry<Entry>['key']>,
+        'max' | 'min' | 'prefix' | 'startsWith'
+      >
+    : never;
+}[Exclude<keyof Machine, keyof StateMachine>];
+
+/** Returns an object whose methods send messages. */
+function createSender<Type extends ClassOf<StateMachine>>(
+  sender: StateMachine,
+  type: Type,
+  receiver: Omit<NonNullable<RequestedTimer['to']>, 'firstName'>,
+): MessageSender<InstanceOf<Type>> {
+  const get =
+    (_target: object, method: string | symbol) =>
+    (...args: unknown[]): void => {
+      const { context, timers } = getRunning(sender, 'send');
+      const to = { ...receiver, firstName: getFirstName(type, String(method)) };
+      timers.schedule(context.time, { delayMs: 0, method: String(method), args, to });
+    };
+  return new Proxy({}, { get }) as MessageSender<InstanceOf<Type>>;
+}
 
 /** Sets the key of an entity. Not enumerable, so that it is not part of the state. */
 export function setKey(machine: StateMachine, key: string): void {
@@ -465,14 +520,49 @@ export abstract class StateMachine {
   ): MessageSender<InstanceOf<Type>> {
     getRunning(this, 'send');
     const [machine, key] = completeAddress(type, address);
-    const get =
-      (_target: object, method: string | symbol) =>
-      (...args: unknown[]): void => {
-        const { context, timers } = getRunning(this, 'send');
-        const to = { machine, key, firstName: getFirstName(type, String(method)) };
-        timers.schedule(context.time, { delayMs: 0, method: String(method), args, to });
-      };
-    return new Proxy({}, { get }) as MessageSender<InstanceOf<Type>>;
+    return createSender(this, type, { machine, key });
+  }
+
+  /**
+   * Sends a message to each entity in a range of an index or of keys, however many they are. The work begins after
+   * this command has succeeded, and continues in the background: through restarts, in all parts of a split group, and
+   * also if this entity is destroyed. `decoraft messages` shows its progress, and cancels it.
+   *
+   * Each entity runs the command as a message of its own: see {@link send}. So **no roles and no {@link access} are
+   * checked**, and an error becomes a dead letter while the other entities continue. That command may use `sendEach` too.
+   *
+   * - An entity receives the command at most once, also if it has several keys in the index, or moves within it.
+   * - An entity is left out if it is created after this command, or is destroyed or leaves the range before its turn.
+   * - The ranges of one sender for one class run in order. A later {@link send} may overtake them.
+   * - If a release changes the index meanwhile, the rest becomes one dead letter, whose retry continues the work.
+   *
+   * @param address The range. With `index`, it takes `prefix`, `startsWith`, `min` and `max` like a page of that index.
+   *   Without, the last three select the keys of the entities, and `{}` selects all. For a class that states no name,
+   *   its registered name comes first.
+   * @returns The commands of the class. They count and throw like those of {@link send}, and also throw
+   *   `InvalidArgument` for an invalid range, such as one with an option that is `undefined`.
+   * @example
+   * ```ts
+   * @cmd remove(): void {
+   *   this.sendEach(Card, { index: 'byBoard', prefix: this.key }).remove();
+   *   this.destroy();
+   * }
+   * ```
+   */
+  protected sendEach<Type extends ClassOf<StateMachine>>(
+    type: Type,
+    ...address: [...ClassAddress<Type>, range: RangeOfKeys | RangeOfIndex<InstanceOf<Type>>]
+  ): MessageSender<InstanceOf<Type>> {
+    getRunning(this, 'sendEach');
+    const [machine, range]: readonly [string, unknown?] = completeAddress(type, address);
+    if (typeof range !== 'object' || range === null)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `sendEach: the range must be an object, got ${String(range)}`,
+      );
+    const given = range as RangeSelection;
+    const each = given.index === undefined ? given : { ...given, index: getFirstName(type, given.index) };
+    return createSender(this, type, { machine, key: undefined, each });
   }
 
   /**

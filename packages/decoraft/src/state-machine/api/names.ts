@@ -25,6 +25,13 @@ export type MachineAddress<Type> = [Type] extends [{ readonly entities: string }
     ? [machine?: Name]
     : [machine: string, key?: string | undefined];
 
+/** The arguments after the class that select all its entities. */
+export type ClassAddress<Type> = [Type] extends [{ readonly entities: string }]
+  ? []
+  : [Type] extends [{ readonly singleton: string }]
+    ? never
+    : [machine: string];
+
 /** The arguments after the class that select a child run. */
 export type ChildAddress<Type> = [Type] extends [{ readonly entities: infer Name extends string }]
   ? [id?: string | undefined] | [machine: Name, id: string | undefined]

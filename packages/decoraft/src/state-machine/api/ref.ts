@@ -3,7 +3,13 @@ import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../pr
 import { type EntityCaller } from '../realm/sources.js';
 import { getFirstName } from './decorators.js';
 import type { StateMachine } from './machine.js';
-import { type ClassOf, completeAddress, type EntityAddress, type InstanceOf } from './names.js';
+import {
+  type ClassAddress,
+  type ClassOf,
+  completeAddress,
+  type EntityAddress,
+  type InstanceOf,
+} from './names.js';
 import { getSources } from '../realm/context.js';
 
 /** The commands and queries of an entity, see {@link ref}. Other methods do not exist at run time. */
@@ -30,17 +36,10 @@ export interface IndexRef<Entry extends AnyIndexEntry> {
   count(prefix?: IndexPrefix<Entry>): number;
 }
 
-/** The arguments after the class that select its indexes. */
-type IndexesAddress<Type> = [Type] extends [{ readonly entities: string }]
-  ? []
-  : [Type] extends [{ readonly singleton: string }]
-    ? never
-    : [machine: string];
-
 export interface CreateRef {
   <Type extends ClassOf<StateMachine>>(
     type: Type,
-    ...address: IndexesAddress<Type>
+    ...address: ClassAddress<Type>
   ): IndexesRef<InstanceOf<Type>>;
   <Type extends ClassOf<StateMachine>>(
     type: Type,

@@ -581,8 +581,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.effects.reset();
     const { kind } = proposal;
     const { perCommand, perEntry } = this.semantics.dueWork;
-    const limit =
-      kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns' ? perEntry : perCommand;
+    const isBackground = kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns';
+    const limit = isBackground ? perEntry : perCommand;
     // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
     // commands would see the old time.
     const wasReady = this.features.ownership.isReady;
@@ -599,8 +599,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.bill(undefined);
     // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
     const hasEnded = this.#applied >= entry.index;
-    if (wasReady && !hasEnded && !this.#defersWork && this.messages.nextDueMs <= this.#time)
+    if (wasReady && !hasEnded && !this.#defersWork && this.messages.nextDueMs <= this.#time) {
       yield* this.messages.runPending(limit);
+      if (isBackground) yield* this.messages.runRanges();
+    }
     this.#endEntry(entry.index);
     return this.effects.attachTo(applied);
   }

@@ -108,6 +108,23 @@ export const VERSION_1 = {
     modestFraction: 0.001,
   },
 
+  /** See `replica/messages/ranges.ts`. */
+  ranges: {
+    /** The work of all ranges at one entry, counted in commands. A client's command waits for about one such round. */
+    roundBudget: 32,
+    /** Reading one row of a range counts as this much, and so does the start of a step. */
+    rowCost: 1 / 4,
+    /** A command counts this much more for each entry that its entity has in any index. */
+    entryCost: 1 / 16,
+    rowsPerStep: 15,
+    /** A step sends only one message if a batch would take its user above this part of the quota `messages`. */
+    batchFraction: 1 / 4,
+    /** The same applies to larger arguments than this. */
+    maxBatchArgumentBytes: KIB,
+    /** Ranges wait while this part of the limit `messages` is on its way to other parts of a split group. */
+    outgoingFraction: 0.05,
+  },
+
   events: {
     /** Messages and timers wait at this multiple of a sink's limits, so that clients cannot take all their room. */
     overdraft: 2,
@@ -143,6 +160,8 @@ export const VERSION_1 = {
      * and messages may also take a user to this many, however low the limit `messageBytes` is.
      */
     messagesAboveQuota: 16,
+    /** The further messages of a user for the levels of a cascade, however low its quota is. */
+    cascadeReserve: 256,
   },
 
   /** See `store/entities/meter.ts`. */

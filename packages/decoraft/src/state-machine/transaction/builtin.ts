@@ -47,6 +47,7 @@ export class BuiltinCommand implements Command {
       // The changed fields remain, and may refer to the new rows and timers.
       changes.rows.commit();
       changes.first.requests?.commit();
+      changes.first.requests?.post();
       throw thrown;
     }
     commit(changes);

@@ -91,6 +91,7 @@ export function commit(changes: Changes): void {
     requests?.commit();
     if (record) commitRecord(change, record);
   }
+  for (const { requests } of changes.instances) requests?.post();
   changes.obstacles.position.ordinals.next += changes.eventCount;
   addToDigest(changes);
 }

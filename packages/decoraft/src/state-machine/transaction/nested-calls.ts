@@ -429,7 +429,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     if (known) return known;
     const { maxChanged } = semantics.nestedCalls;
     if (transaction.changes.instances.length > maxChanged)
-      refuseCall(`one command may change ${maxChanged} other entities; continue with this.schedule(0, …)`);
+      refuseCall(`one command may change ${maxChanged} other entities; use this.sendEach for more`);
     const visit = this.#visit(bound.machine, key);
     visit.beforeChange();
     return transaction.join(visit, { method: bound, key, args: codec.encode(args) });

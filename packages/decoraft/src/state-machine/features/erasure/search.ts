@@ -264,7 +264,7 @@ function startsOwnRun(replica: ErasableReplica, matcher: Matcher, message: Messa
 
 export function listLetters({ messages }: ReplicaCore): readonly Letter[] {
   const { deadLetters, mailboxes } = messages.state;
-  const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
+  const all = mailboxes.listAll();
   return [...all.flatMap(({ letters }) => letters.toArray()), ...deadLetters.values()];
 }
 

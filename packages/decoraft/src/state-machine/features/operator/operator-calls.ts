@@ -1,8 +1,8 @@
 /**
  * # Changes by an operator
  *
- * An administrator can call an internal command, and can replace one value in the state. Both arrive as
- * commands: see `protocol/operator-calls.ts`. An edit runs like a method that assigns the value, so
+ * An administrator can call an internal command, send a command to many entities, and replace one value in the state.
+ * All arrive as commands: see `protocol/operator-calls.ts`. An edit runs like a method that assigns the value, so
  * transactions, indexes, live queries, snapshots and splits need no code here. `value-slot.ts` finds the
  * value and checks its type.
  */
@@ -17,7 +17,10 @@ import {
   OPERATOR_MACHINE,
   OPERATOR_NAME,
   type Outcome,
+  type RangeSelection,
+  SEND_EACH,
   type SessionId,
+  toJson,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CommandMethod } from '../../replica/execution/invocation.js';
@@ -26,6 +29,7 @@ import type { CallTable, RegisteredMachine } from '../../replica/machines/regist
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
+import { ShortageError } from '../../replica/common/shortage.js';
 import { ValueSlot } from './value-slot.js';
 import type { Address } from '../../replica/common/delivery.js';
 import { CallContext } from '../../realm/context.js';
@@ -34,12 +38,13 @@ import { PROCESS_SOURCES } from '../../realm/sources.js';
 
 const TABLE: CallTable = {
   name: OPERATOR_NAME,
-  operations: new Map([EDIT_VALUE, CALL_INTERNAL].map((operation) => [operation.id, operation])),
+  operations: new Map([EDIT_VALUE, CALL_INTERNAL, SEND_EACH].map((operation) => [operation.id, operation])),
   types: {},
 };
 
 type EditArguments = readonly [path: readonly string[], seen: string, value: string];
 type CallArguments = readonly [machine: string, operation: OperationId, args: readonly unknown[]];
+type EachArguments = readonly [...CallArguments, range: RangeSelection];
 
 export class OperatorCalls implements Feature {
   readonly calls: SystemCalls = {
@@ -95,13 +100,14 @@ export class OperatorCalls implements Feature {
     this.#readArguments(call);
     // A repeated command must receive its first reply, whatever the group has activated since.
     if (call.operation === CALL_INTERNAL.id && !isApplied) this.#resolveInternal(call);
+    if (call.operation === SEND_EACH.id && !isApplied) this.#resolveRange(call);
   }
 
   /**
    * A release may add an internal command only for a repair. Its call must start the switch, if that is pending.
    */
   #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
-    if (call.operation !== CALL_INTERNAL.id) return undefined;
+    if (call.operation === EDIT_VALUE.id) return undefined;
     authorizeOperator(this.#core, TABLE, call, checkAccess);
     const { machines } = this.#core;
     const [name, id] = this.#readArguments(call) as CallArguments;
@@ -114,6 +120,7 @@ export class OperatorCalls implements Feature {
 
   #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     if (call.operation === EDIT_VALUE.id) return this.#edit(call, session, principal);
+    if (call.operation === SEND_EACH.id) return this.#sendEach(call, session, principal);
     const { codec, commands } = this.#core;
     try {
       const { command, key, where } = this.#resolveInternal(call);
@@ -138,6 +145,49 @@ export class OperatorCalls implements Feature {
     }
     const command = { ...given, args: bound.check(given.args) };
     return { command, key: bound.instances.keys && String(args[0]), where: bound.where };
+  }
+
+  #sendEach(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, effects, messages, visibleIndex: index } = this.#core;
+    return runIntervention(this.#core, call, { session, principal }, () => {
+      const { description, message, where } = this.#resolveRange(call);
+      const sender = { machine: OPERATOR_MACHINE, key: undefined };
+      const shortage = messages.findShortage(
+        message,
+        { count: 1, bytes: message.args.length },
+        'client',
+        sender,
+      );
+      if (shortage) throw new ShortageError(shortage);
+      messages.send([{ ...message, principal, reply: undefined }], sender);
+      const action = `sent ${where} to a range of entities`;
+      effects.addEffects([
+        { kind: 'operator-acted', index, action, key: undefined, operator: principal?.id },
+      ]);
+      return codec.encode(description);
+    });
+  }
+
+  /** Returns the message within a call, with a checked range and checked arguments. */
+  #resolveRange(call: Call) {
+    const { codec, dispatcher } = this.#core;
+    const [name, operation, args, selection] = this.#readArguments(call) as EachArguments;
+    const description = toJson(selection);
+    const given = {
+      machine: findActivatedId(this.#core, name),
+      operation,
+      args: codec.encode([description, ...args]),
+    };
+    const bound = dispatcher.resolve('cmd', given);
+    const { keys } = bound.instances;
+    if (!keys || !isOperatorCommand(bound.machine.name, { ...bound.operation, internal: true }))
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${bound.where} is not a command of your entities; check the name`,
+      );
+    const checked = codec.encode(bound.read(given.args));
+    const message = { ...given, args: checked, key: undefined, range: keys.ranges.create(selection) };
+    return { description, message, where: bound.where };
   }
 
   #edit(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {

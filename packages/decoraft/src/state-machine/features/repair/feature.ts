@@ -228,6 +228,8 @@ function mergeHeaders(before: EntityHeader, target: EntityHeader, index: number)
   return {
     ...target,
     changedAt: index,
+    createdAfterRange: before.createdAfterRange,
+    reachedBy: before.reachedBy,
     failedBehaviour: 0,
     hadFault: false,
     // A field of either state may hold the ID of a timer, so no later timer may get one of those IDs.

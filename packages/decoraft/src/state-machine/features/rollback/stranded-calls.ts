@@ -74,7 +74,7 @@ function* scanWaitingCalls(
   machine: MachineId,
 ): Generator<WaitingCall | undefined, void> {
   const { mailboxes } = messages.state;
-  for (const { letters } of [...mailboxes.ready.toArray(), ...mailboxes.listStopped()]) {
+  for (const { letters } of mailboxes.listAll()) {
     for (const { message } of letters.toArray()) {
       const kind = message.reply ? 'step' : getKind(message);
       yield message.machine === machine ? { ...message, kind, dueMs: message.timeMs } : undefined;

@@ -11,6 +11,8 @@
  * A part also reports the debts that arriving messages have caused, so that all parts refuse the user's commands
  * before its messages have to wait: see `replica/execution/debts.ts`.
  *
+ * For a user at its limit, a part also reports which ranges may continue: see `GroupLedger.getMinRangeHops`.
+ *
  * Reports take the lane `state`, where no message delays them. None returns to its sender,
  * so in a tree none can keep itself alive.
  */
@@ -29,7 +31,9 @@ type Reports = Map<string, number>;
 
 /** The subject of a report on messages is the ID of their user, which has no control characters. */
 const toDebtSubject = (user: string, holding: DebtHolding): string => `${user}\n${holding}`;
-const parseSubject = (subject: string) => subject.split('\n') as [user: string, holding?: DebtHolding];
+const toRangeSubject = (user: string): string => `${user}\nranges`;
+const parseSubject = (subject: string) =>
+  subject.split('\n') as [user: string, holding?: DebtHolding | 'ranges'];
 
 interface Neighbour {
   readonly received: Reports;
@@ -96,6 +100,10 @@ export class Backlogs implements Feature, UserBacklogs {
 
   getRemoteDebt(user: string, holding: DebtHolding): number {
     return this.#state.neighbours.size > 0 ? this.getRemote(toDebtSubject(user, holding)) : 0;
+  }
+
+  getRemoteRangeHops(user: string): number {
+    return this.getRemote(toRangeSubject(user));
   }
 
   /** Must be called right after a message was added to the lane `messages`. */
@@ -168,6 +176,7 @@ export class Backlogs implements Feature, UserBacklogs {
     const [user, holding] = parseSubject(subject);
     const own = this.#state.watched.get(user);
     if (!own) return 0;
+    if (holding === 'ranges') return this.#replica.quotas.getMinRangeHops(own.principal);
     return holding ? this.#replica.quotas.getOverdrawn(own.principal, holding) : own.exhausted;
   }
 
@@ -206,7 +215,7 @@ export class Backlogs implements Feature, UserBacklogs {
 }
 
 function listSubjects(user: string): string[] {
-  return [user, ...DEBT_HOLDINGS.map((holding) => toDebtSubject(user, holding))];
+  return [user, toRangeSubject(user), ...DEBT_HOLDINGS.map((holding) => toDebtSubject(user, holding))];
 }
 
 function setReport(reports: Reports, subject: string, exhausted: number): void {

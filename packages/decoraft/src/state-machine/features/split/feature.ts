@@ -6,7 +6,7 @@ import {
   type SessionId,
   type SplitProposal,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/common/delivery.js';
+import type { Message, RangeMessage } from '../../replica/common/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import {
   type ActivatedOperations,
@@ -73,6 +73,10 @@ export class Split extends SplitGroup implements Feature, Ownership {
 
   forward(neighbour: string, message: Message): void {
     this.#exchange.messages.forward(neighbour, message);
+  }
+
+  spread(message: RangeMessage): void {
+    for (const neighbour of this.listRoutes(message.range.partition)) this.forward(neighbour, message);
   }
 
   mayActivate({ id, name, table, version }: RegisteredMachine): boolean {

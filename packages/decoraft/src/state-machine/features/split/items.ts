@@ -35,6 +35,8 @@ export type CopyItem =
   | {
       readonly kind: 'hand-over';
       readonly timeMs: number;
+      /** See `MessageState.lastRange`. The records of the entities refer to those numbers. */
+      readonly lastRange: number;
       readonly subscriptions: Uint8Array;
       readonly erasures?: readonly Uint8Array[];
       /** The parent's `Receipt.tables`, if it has migrated and indexed all rows for those classes. */
@@ -83,9 +85,9 @@ export interface MessageItem {
 /** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */
 export interface BacklogItem {
   readonly kind: 'backlog';
-  /** The subject of the report: the ID of a user, for a debt also with its holding. */
+  /** The subject of the report: the ID of a user, for a debt or for ranges with a suffix. */
   readonly user: string;
-  /** The highest result of `GroupLedger.getExhausted` or `getOverdrawn` in the sender and the groups beyond it. */
+  /** The highest value for that subject in the sender and the groups beyond it: see `UserBacklogs`. */
   readonly exhausted: number;
 }
 

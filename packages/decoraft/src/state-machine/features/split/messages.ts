@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '../../../base/index.js';
 import { type Call, checkArguments, type ChildGroup, hasSlot, type Lane } from '../../../protocol/index.js';
-import type { Message } from '../../replica/common/delivery.js';
+import { isRange, type Message } from '../../replica/common/delivery.js';
 import { readMessage, writeMessage } from '../../replica/messages/message.js';
 import type { Backlogs } from './backlogs.js';
 import type { MessageItem } from './items.js';
@@ -40,24 +40,39 @@ export class MessageRouter {
       hasSlot(child, this.#split.getSlot(machine, key)),
     );
     for (const message of moving) this.forward(child.group, message, 'state');
+    // Both groups continue each range from its cursor, with their own entities.
+    for (const message of this.#replica.messages.listRanges()) {
+      // The pass may have found entities already, so the child must not take it for the last.
+      const range = { ...message.range, sent: 0, sentBeforePass: -1 };
+      this.forward(child.group, { ...message, range }, 'state');
+    }
   }
 
   /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, from: string): string | undefined {
     const message = readMessage(new ByteReader(item.bytes));
-    const next = this.#split.findRoute(message, item.isPartitioned);
-    if (next !== undefined) {
-      if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
+    const routes = this.#listRoutes(message, item, from);
+    const full = routes.find((next) => !this.#split.hasRoom(next, 'messages'));
+    if (full !== undefined) return `room in the queue to ${full}`;
+    if (routes.length === 0 || isRange(message)) {
+      const waitsFor = this.#split.isReady ? this.#findObstacle(message, item.release, from) : undefined;
+      if (waitsFor !== undefined) return waitsFor;
+      this.#replica.messages.post(message);
+    }
+    for (const next of routes) {
       this.#split.send(next, item, 'messages');
       this.#backlogs.noteQueued(next, message);
-      this.#backlogs.noteArrived(message);
-      return undefined;
     }
-    const waitsFor = this.#split.isReady ? this.#findObstacle(message, item.release, from) : undefined;
-    if (waitsFor !== undefined) return waitsFor;
-    this.#replica.messages.post(message);
     this.#backlogs.noteArrived(message);
     return undefined;
+  }
+
+  /** Returns the neighbours to which a received message travels on. A range never returns, so each group gets one copy. */
+  #listRoutes(message: Message, { isPartitioned }: MessageItem, from: string): readonly string[] {
+    if (isRange(message))
+      return this.#split.listRoutes(message.range.partition).filter((next) => next !== from);
+    const next = this.#split.findRoute(message, isPartitioned);
+    return next === undefined ? [] : [next];
   }
 
   #findObstacle(message: Message, release: number, from: string): string | undefined {

@@ -30,7 +30,14 @@ interface Core extends LimitsSource {
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
 export class SplitGroup implements Omit<
   Ownership,
-  'buildsUpdated' | 'findRemote' | 'forward' | 'isAbandoned' | 'listAwaited' | 'mayActivate' | 'noteRowChange'
+  | 'buildsUpdated'
+  | 'findRemote'
+  | 'forward'
+  | 'isAbandoned'
+  | 'listAwaited'
+  | 'mayActivate'
+  | 'noteRowChange'
+  | 'spread'
 > {
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
@@ -133,6 +140,13 @@ export class SplitGroup implements Omit<
     if (key === undefined || !this.hasNeighbours) return parent;
     const slot = getSlot(getPartition(key, isPartitioned));
     return hasSlot(this.state, slot) ? undefined : (this.#findChild(slot)?.group ?? parent);
+  }
+
+  /** Returns the neighbours on the paths to the entities of a partition; without one, to all entities. */
+  listRoutes(partition: string | undefined): readonly string[] {
+    const { children, parent } = this.state;
+    if (partition === undefined) return [parent, ...children.map(({ group }) => group)].filter(Boolean);
+    return this.holdsPartition(partition) ? [] : [this.#findChild(getSlot(partition))?.group ?? parent];
   }
 
   /** Returns the neighbour that can show an entity; `undefined` if this group can. */

@@ -159,6 +159,7 @@ export class Splitter {
       keys.change((own) => own.adopt(item.kept));
     } else {
       state.isImporting = false;
+      messages.state.lastRange = item.lastRange;
       this.#replica.advanceTime(item.timeMs);
       this.#replica.erasures.inherit(item.erasures ?? []);
       subscriptions.restore(decodeSubscriptions(item.subscriptions));
@@ -209,6 +210,7 @@ export class Splitter {
     this.#split.send(child.group, {
       kind: 'hand-over',
       timeMs,
+      lastRange: this.#replica.messages.state.lastRange,
       subscriptions: encodeSubscriptions(moved),
       ...(erasures.length > 0 && { erasures }),
       ...(isSwept && { sweptFor: this.hashClasses() }),

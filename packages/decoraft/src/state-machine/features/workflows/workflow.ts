@@ -173,6 +173,7 @@ export abstract class Workflow extends StateMachine {
 
   // A workflow must not use these methods of `StateMachine`, because each replay would repeat their effects.
   declare protected readonly send: never;
+  declare protected readonly sendEach: never;
   declare protected readonly schedule: never;
   declare protected readonly scheduleReserved: never;
   declare protected readonly destroy: never;

@@ -1,7 +1,7 @@
 /**
  * The types that messages share with the commands that send and receive them. For an overview, see `messages.ts`.
  */
-import { getUser, type Ledger, type LoggedPrincipal } from '../../../base/index.js';
+import { getUser, type Ledger, type LoggedPrincipal, type RowKey } from '../../../base/index.js';
 import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import type { Shortage } from './shortage.js';
 
@@ -29,7 +29,35 @@ export interface NewMessage extends Call, Address {
   readonly reply: Reply | undefined;
   /** Whether the receiver's `access` must admit the principal. */
   readonly isGuarded?: boolean | undefined;
+  /** Set for a {@link RangeMessage}, and for each message that it sends to an entity. */
+  readonly range?: EntityRange | undefined;
 }
+
+/** The entities that `sendEach` has selected, and its progress: see `messages/ranges.ts`. Stored as JSON. */
+export interface EntityRange {
+  /** Missing for a range of keys. The `id` changes with the code of the index. */
+  readonly index?: { readonly operation: number; readonly id: string };
+  /** The encoded bounds. `to` is exclusive. */
+  readonly from: RowKey;
+  readonly to: RowKey;
+  /** Set if all selected entities are in this partition. */
+  readonly partition: string | undefined;
+  /** Rises with each range that arrives in a group; 0 before the arrival. */
+  readonly number: number;
+  /** The cursor: the last position that the current pass has read. Empty at its start. */
+  readonly after: RowKey;
+  /** The number of entities that were reached in this group: in all, and before the current pass. */
+  readonly sent: number;
+  readonly sentBeforePass: number;
+}
+
+/** A message to many entities. It has no key. In the place of one, its first argument describes the range. */
+export interface RangeMessage extends Message {
+  readonly range: EntityRange;
+}
+
+export const isRange = (message: Message): message is RangeMessage =>
+  message.range !== undefined && message.key === undefined;
 
 export interface Reply extends Call, Address {
   /** Whether the group only sends an error. After a success, the receiver may send a result itself, at any time. */

@@ -31,6 +31,8 @@ export type Need =
   | { readonly kind: 'events'; readonly queue: string }
   /** Room for a dead letter, within this multiple of the limit. */
   | { readonly kind: 'dead-letter'; readonly maxFraction: number }
+  /** Room for the next step of a range: see `Ranges.findObstacle`. `sinceMs` is the log time at which the wait began. */
+  | { readonly kind: 'step'; readonly sinceMs: number }
   /** A try with the full time limit, after the faults of other calls had shortened it. */
   | { readonly kind: 'full-limit'; readonly dueMs: number }
   /** Other code. `missing` is set if the command sends to a machine that the group has not activated. */

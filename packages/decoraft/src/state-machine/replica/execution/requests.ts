@@ -14,7 +14,9 @@ import {
   type Operation,
   type OperationId,
   operationId,
+  type RangeSelection,
   type TimerId,
+  toJson,
 } from '../../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { Digest } from '../../fields/digest.js';
@@ -22,7 +24,13 @@ import { attribute, type Requester } from '../timers/attribution.js';
 import type { CommandPosition } from '../common/position.js';
 import type { Claimant, Obstacles } from './obstacles.js';
 import type { Sending } from './debts.js';
-import { type Address, type Delivery, type NewMessage, weighCall } from '../common/delivery.js';
+import {
+  type Address,
+  type Delivery,
+  type EntityRange,
+  type NewMessage,
+  weighCall,
+} from '../common/delivery.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { Timer, Timers, TimerStore } from '../timers/timers.js';
 import type { QuotaNeed, Shortage } from '../common/shortage.js';
@@ -42,6 +50,9 @@ interface SchedulingGroup {
     findTable(machine: MachineId): CallTable | undefined;
     /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
     getReceiver(name: string): Receiver;
+    getInstances(machine: MachineId): {
+      readonly keys?: { readonly ranges: { create(selection: RangeSelection): EntityRange } };
+    };
     /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
     assertNameNotRemoved(name: string): void;
   };
@@ -73,7 +84,7 @@ interface RequestingCommand {
 
 /**
  * Collects the timers and messages of one running command, and validates their arguments. They only take effect at
- * {@link commit}, so a rollback just drops this object.
+ * {@link commit} and {@link post}, so a rollback just drops this object.
  */
 export class Requests implements TimerScheduler, Requester {
   readonly #command: RequestingCommand;
@@ -200,14 +211,19 @@ export class Requests implements TimerScheduler, Requester {
     this.#cancelled?.forEach((id) => {
       if (!this.#own.cancel(this.#machine.id, id)) messages.cancelTimers(this.#address, id);
     });
-    if (this.#messages.length > 0) messages.send(this.#messages, this.#address);
+  }
+
+  /** Must follow the commit of all entities, because a range skips those that are created later. */
+  post(): void {
+    if (this.#messages.length > 0) this.#group.messages.send(this.#messages, this.#address);
   }
 
   get #address(): Address {
     return { machine: this.#machine.id, key: this.#machine.key };
   }
 
-  #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
+  #send(to: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
+    const { key, machine } = to;
     const { machines, messages, quotas } = this.#group;
     const { obstacles } = this.#command;
     const { totals } = this.#command.changes;
@@ -215,8 +231,10 @@ export class Requests implements TimerScheduler, Requester {
     machines.assertNameNotRemoved(machine);
     const receiver = obstacles.demand(() => machines.getReceiver(machine));
     const claimant = getClaimant(this.#command, request);
-    const message = Object.assign(this.#createCall(receiver, key, request), {
+    const range = to.each && this.#createRange(receiver, to.each);
+    const message = Object.assign(this.#createCall(receiver, range ? toJson(to.each) : key, request), {
       key,
+      range,
       principal: attribute(claimant, this, request),
       reply:
         request.reply &&
@@ -242,6 +260,12 @@ export class Requests implements TimerScheduler, Requester {
     totals.messageWeight = weight;
   }
 
+  #createRange({ entityOptions, id, name }: Receiver, selection: RangeSelection): EntityRange {
+    if (entityOptions) return this.#group.machines.getInstances(id).keys!.ranges.create(selection);
+    throw new DecoraftError('InvalidArgument', `sendEach: ${name} is a single machine; use this.send`);
+  }
+
+  /** @param key For a range, its description. */
   #createCall(
     receiver: Receiver,
     key: string | undefined,
@@ -252,8 +276,9 @@ export class Requests implements TimerScheduler, Requester {
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `${verb}: ${problem}`);
     };
-    if (receiver.entityOptions) checkEntityKey(name, key);
-    else if (key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
+    if (receiver.entityOptions && !to?.each) checkEntityKey(name, key);
+    if (!receiver.entityOptions && key !== undefined)
+      refuse(`${name} is a single machine; omit the key ${key}`);
     const table = this.#group.machines.findTable(machine) ?? receiver;
     // The ID comes from the code of the caller: the receiver may have another name in each build.
     const id = to ? operationId(to.firstName) : findCommand(receiver, method)?.id;

@@ -128,7 +128,8 @@ export class Capacity {
   }
 
   #findAcceptedExcess(running: Message, receiver: Address, added: Backlog): Excess | undefined {
-    const isRelay = running.timer === undefined && added.count === 1;
+    // The message of a range has passed no check of its own, so it has no place to pass on.
+    const isRelay = running.timer === undefined && !running.range && added.count === 1;
     // The new message takes the place of the running one. If it is not larger, it needs no room.
     if (isRelay && added.bytes <= running.args.length) return undefined;
 
@@ -219,7 +220,10 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
   readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
-  readonly messages: { readonly capacity: Capacity };
+  readonly messages: {
+    readonly capacity: Capacity;
+    readonly ranges: { findObstacle(range: Message): string | undefined };
+  };
   readonly quotas: GroupLedger;
   readonly timers: Timers;
 }
@@ -229,7 +233,7 @@ export interface Resources extends ReplicaContext {
  * leave the letter waiting, and a weaker one would run it again and again.
  */
 export function isMet(core: Resources, need: Need, message: Message): boolean {
-  const { capacity } = core.messages;
+  const { capacity, ranges } = core.messages;
   const { key, machine } = message;
   const findEntityTimers = () =>
     key === undefined ? undefined : core.machines.getInstances(machine).keys?.getTimers(key);
@@ -248,6 +252,8 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
       return !core.features.sinks.some((sink) => sink.isFull(need.queue));
     case 'dead-letter':
       return capacity.getDeadLetterFraction(message) < need.maxFraction;
+    case 'step':
+      return ranges.findObstacle(message) === undefined;
     case 'full-limit':
       return need.dueMs <= core.time;
     case 'release':

@@ -19,6 +19,7 @@ import {
   type Excess,
   getAccountHolder,
   getUser,
+  Ledger,
   LIMITS,
   type LoggedPrincipal,
   type SharedRoom,
@@ -219,9 +220,33 @@ export class GroupLedger {
     // A refusal would leave the session's locks taken. `findSessionDebt` limits the user's new sessions instead.
     if (isHook(cause)) return undefined;
     const { isOverdue, running } = this.#core.messages;
+    if (running?.range && holding === 'messages' && this.#fitsCascade(principal, added)) return undefined;
     const kind = running && isLight(running, { added, holding }, this.#rules) ? 'lightMessage' : cause;
     const overdraft = this.#rules.stopsAt[cleanup || isOverdue ? 'cleanup' : kind];
     return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
+  }
+
+  /**
+   * Returns the hops that a range of a user needs to take a step. While the user is at its limit of messages, only
+   * its deepest ranges continue, which makes room. None does if other messages alone fill that limit.
+   */
+  getMinRangeHops(user: LoggedPrincipal): number {
+    if (this.getExhausted(user) === 0) return 0;
+    const ranges = this.#core.messages.state.mailboxes.rangesByUser.get(user.id) ?? new Ledger();
+    if (this.getFraction(user, 'messages', -ranges.total) >= 1) return Infinity;
+    return [...ranges.entries()].reduce((most, [hops]) => Math.max(most, Number(hops)), 0);
+  }
+
+  /**
+   * Whether a command that a range has sent may send this many messages without further checks. If it waited for a
+   * full part, two parts could wait for each other. {@link getMinRangeHops} slows the range down instead.
+   */
+  #fitsCascade(user: LoggedPrincipal, added: number): boolean {
+    const { cascadeReserve, messagesAboveQuota, stopsAt } = this.#rules;
+    return (
+      added <= messagesAboveQuota &&
+      this.getFraction(user, 'messages', -cascadeReserve) < stopsAt.lightMessage
+    );
   }
 
   /** Checks whether `sessionEnded()` has taken a user so far above its limits that its new sessions must stop. */
@@ -348,8 +373,8 @@ export class GroupLedger {
     const isOwn = letter && getUser(letter.principal) === user && name === `${getKind(letter)}s`;
     const freed = isOwn && this.#core.messages.state.mailboxes.isStored(letter) ? weighCall(letter) : 0;
     // A share shrinks when other users arrive. That must stop neither a cleanup nor a message that only
-    // replaces itself. If the message has a reply, that takes its place.
-    const isReplacement = freed > 0 && added <= freed && !letter?.reply;
+    // replaces itself. If the message has a reply, that takes its place. The message of a range has claimed none.
+    const isReplacement = freed > 0 && added <= freed && !letter?.reply && !letter?.range;
     const needsShare = overdraft < this.#rules.stopsAt.cleanup && !isReplacement;
     const shared = needsShare ? { limit, used: used - freed } : undefined;
     const quota = need.limit ?? Infinity;

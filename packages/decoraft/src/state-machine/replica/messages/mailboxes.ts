@@ -8,6 +8,8 @@
  * - One for each sender whose message was **set aside**, because that message waits for something of its own, such as
  *   the turn of its user, and must not delay other senders. The later messages of that sender follow it there.
  *
+ * The **ranges** of one sender for one class have a mailbox of that last kind, so they run one after another.
+ *
  * A mailbox exists while it has a letter. It is in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
 import {
@@ -20,8 +22,17 @@ import {
 } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import type { Need } from '../common/shortage.js';
-import { type Address, type Backlog, countCall, type Message } from '../common/delivery.js';
+import {
+  type Address,
+  type Backlog,
+  countCall,
+  type EntityRange,
+  isRange,
+  type Message,
+  weighCall,
+} from '../common/delivery.js';
 import { getKind, type Letter, tally } from './message.js';
+import { RangeQueue, type RangeQueueEntry } from './range-queue.js';
 
 const PAUSED: MessageError = {
   code: 'Unavailable',
@@ -32,12 +43,20 @@ const PAUSED: MessageError = {
 type MailboxPlace =
   /** The first letter can run. */
   | { readonly kind: 'ready'; readonly entry: WaitQueueEntry<Mailbox> }
+  /** The first letter is a range that can take a step. */
+  | { readonly kind: 'ranges'; readonly entry: RangeQueueEntry<Mailbox> }
   /** The first letter cannot run until its need is met. */
   | { readonly kind: 'waiting'; readonly entry: WaitQueueEntry<Mailbox>; readonly need: Need }
   /** An operator has paused the receiver. */
   | { readonly kind: 'paused'; readonly entry: WaitQueueEntry<Mailbox> }
   /** The first letter waits for the turn of the user that has caused it. */
   | { readonly kind: 'held'; readonly entry: WaitQueueEntry<Mailbox>; readonly user: string };
+
+/** The pending messages of a chain. */
+interface ChainBacklog extends Backlog {
+  /** The part of them that are ranges. */
+  readonly ranges: Backlog;
+}
 
 /** Letters for one receiver that must run in order. */
 export class Mailbox implements Backlog {
@@ -97,6 +116,7 @@ export interface LetterPlace {
  */
 export class Mailboxes {
   readonly ready = new WaitQueue<Mailbox>();
+  readonly ranges = new RangeQueue<Mailbox>();
   readonly waiting = new WaitQueue<Mailbox>();
   /** Separate from {@link waiting}, whose mailboxes are checked again after every change of the group. */
   readonly paused = new WaitQueue<Mailbox>();
@@ -104,6 +124,10 @@ export class Mailboxes {
   readonly held = new Map<string, WaitQueue<Mailbox>>();
   /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
   readonly byUser = { message: new Ledger(), timer: new Ledger() };
+  /** The part of those messages that are pending ranges, by user and then by their hops. */
+  readonly rangesByUser = new Map<string, Ledger>();
+  /** The numbers of the ranges that are pending or dead letters. Entities keep their marks. */
+  readonly unfinishedRanges = new Set<number>();
   /** The size of the arguments of each user's pending messages. */
   readonly argumentBytesByUser = new Ledger();
   /** The letters in all mailboxes. */
@@ -122,7 +146,7 @@ export class Mailboxes {
   /** The due timers by the address of their owner, which can still cancel them. */
   readonly #timersByOwner = new Map<string, Map<TimerId, LetterPlace>>();
   /** The messages that other messages have sent, by the ID of each chain. */
-  readonly #chains = new Map<number, Backlog>();
+  readonly #chains = new Map<number, ChainBacklog>();
   readonly #timerCounts = new Map<MachineId, number>();
   /** The part of those timers that no ledger limits. */
   readonly #timerCountsWithoutUser = new Map<MachineId, number>();
@@ -168,7 +192,7 @@ export class Mailboxes {
   }
 
   /** Returns the pending messages of a chain, without its first. */
-  findChain(chain: number): Backlog | undefined {
+  findChain(chain: number): ChainBacklog | undefined {
     return this.#chains.get(chain);
   }
 
@@ -201,6 +225,10 @@ export class Mailboxes {
     return [...this.waiting.toArray(), ...this.listHeld(), ...this.paused.toArray()];
   }
 
+  listAll(): Mailbox[] {
+    return [...this.ready.toArray(), ...this.ranges.toArray(), ...this.listStopped()];
+  }
+
   /** Appends a letter to its mailbox, and returns that mailbox. A new mailbox is ready. */
   add(letter: Letter): Mailbox {
     const name = getMailboxName(letter);
@@ -208,9 +236,9 @@ export class Mailboxes {
     if (!mailbox) {
       mailbox = new Mailbox();
       this.#byName.set(name, mailbox);
-      this.requeue(mailbox);
     }
     const entry = mailbox.letters.add(letter);
+    if (!mailbox.place) this.requeue(mailbox);
     const { message } = letter;
     if (message.timer !== undefined) this.#indexTimer(message, message.timer, { mailbox, entry });
     this.#tally(mailbox, letter, 1);
@@ -223,15 +251,29 @@ export class Mailboxes {
     if (mailbox.count > 0) this.requeue(mailbox);
   }
 
+  /** Stores the progress of the range that is first in a mailbox. */
+  advance({ firstEntry }: Mailbox, range: EntityRange): void {
+    const letter = firstEntry.item;
+    firstEntry.item = { ...letter, message: { ...letter.message, range } };
+  }
+
+  /** Adds a letter to {@link unfinishedRanges}, or removes it. */
+  countUnfinished(message: Message, change: 1 | -1): void {
+    if (!isRange(message)) return;
+    if (change > 0) this.unfinishedRanges.add(message.range.number);
+    else this.unfinishedRanges.delete(message.range.number);
+  }
+
   /** Removes a letter, and its mailbox if that is empty then. */
   remove({ entry, mailbox }: LetterPlace): void {
     const letter = entry.item;
     const { message } = letter;
     // A mailbox stops for its first letter. The next letter may have another user or another need.
-    if (mailbox.place?.kind !== 'ready' && entry === mailbox.firstEntry) this.requeue(mailbox);
+    const needsNewPlace = mailbox.place?.kind !== 'ready' && entry === mailbox.firstEntry;
     mailbox.letters.remove(entry);
     if (message.timer !== undefined) this.#forgetTimer(message, message.timer);
     this.#tally(mailbox, letter, -1);
+    if (mailbox.count > 0 && needsNewPlace) this.requeue(mailbox);
     if (mailbox.count > 0) return;
     this.#dequeue(mailbox);
     this.#byName.delete(getMailboxName(letter));
@@ -258,7 +300,9 @@ export class Mailboxes {
   /** Moves a mailbox to the end of those that can run. */
   requeue(mailbox: Mailbox): void {
     this.#dequeue(mailbox);
-    mailbox.place = { kind: 'ready', entry: this.ready.add(mailbox) };
+    mailbox.place = isRange(mailbox.first.message)
+      ? { kind: 'ranges', entry: this.ranges.add(mailbox) }
+      : { kind: 'ready', entry: this.ready.add(mailbox) };
   }
 
   /** Moves a mailbox to the end of those that wait. */
@@ -309,6 +353,8 @@ export class Mailboxes {
       const queue = this.held.get(place.user);
       queue?.remove(place.entry);
       if (queue?.size === 0) this.held.delete(place.user);
+    } else if (place?.kind === 'ranges') {
+      this.ranges.remove(place.entry);
     } else if (place) {
       this[place.kind].remove(place.entry);
     }
@@ -336,6 +382,15 @@ export class Mailboxes {
     return counted;
   }
 
+  #countRangeOfUser(message: Message, change: 1 | -1): void {
+    const user = getUser(message.principal);
+    if (user === undefined) return;
+    const byHops = this.rangesByUser.get(user) ?? new Ledger();
+    byHops.add(String(message.hops), change * weighCall(message));
+    if (byHops.total > 0) this.rangesByUser.set(user, byHops);
+    else this.rangesByUser.delete(user);
+  }
+
   /** Adds a letter to all counts that include it, or subtracts it. */
   #tally(mailbox: Mailbox, { isAside, message }: Letter, change: 1 | -1): void {
     const { chain, hops, machine, timer } = message;
@@ -350,6 +405,8 @@ export class Mailboxes {
       mailbox.countByUser.add(message.principal.id, change);
     }
     countCall(this.byUser[getKind(message)], message, change);
+    if (isRange(message)) this.#countRangeOfUser(message, change);
+    this.countUnfinished(message, change);
     if (timer === undefined && message.principal?.quotas)
       this.argumentBytesByUser.add(message.principal.id, change * message.args.length);
     const mayWaitForQuota = timer !== undefined && message.principal?.quotas !== undefined;
@@ -358,8 +415,9 @@ export class Mailboxes {
     if (isExempt) tally(this.exempt, message, change);
     else tally(this.#getCounted(machine), message, change);
     if (hops === 0) return;
-    const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
+    const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0, ranges: { count: 0, bytes: 0 } };
     tally(ofChain, message, change);
+    if (isRange(message)) tally(ofChain.ranges, message, change);
     if (ofChain.count > 0) this.#chains.set(chain, ofChain);
     else this.#chains.delete(chain);
   }

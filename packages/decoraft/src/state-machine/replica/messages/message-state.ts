@@ -33,6 +33,8 @@ export class MessageState {
   lastId = 0;
   /** The highest ID that a chain has received. */
   lastChain = 0;
+  /** The highest number that a range has received. The child of a split continues the numbers of its parent. */
+  lastRange = 0;
   /** The number of waiting mailboxes that have been checked in vain since the group last changed. */
   checkedCount = 0;
   /** The log time at which the waiting mailboxes are checked again, even if the group has not changed. */
@@ -53,6 +55,7 @@ export class MessageState {
     const reader = new ByteReader(head);
     state.lastId = reader.u53();
     state.lastChain = reader.u53();
+    state.lastRange = reader.u53();
     state.checkedCount = reader.u53();
     state.recheckMs = reader.f64();
     reader.end();
@@ -80,9 +83,9 @@ export class MessageState {
 
   /** Returns `undefined` if the group has never had a message. */
   save(): SectionData | undefined {
-    if (this.lastId === 0 && this.lastChain === 0) return undefined;
+    if (this.lastId === 0 && this.lastChain === 0 && this.lastRange === 0) return undefined;
     // The snapshot reads the chunks while later entries change the mailboxes, so the lists are copied now.
-    const ready = listLetters(this.mailboxes.ready.toArray());
+    const ready = listLetters([...this.mailboxes.ready.toArray(), ...this.mailboxes.ranges.toArray()]);
     const waiting = listLetters(this.mailboxes.waiting.toArray());
     const held = listLetters(this.mailboxes.listHeld());
     const paused = listLetters(this.mailboxes.paused.toArray());
@@ -101,6 +104,7 @@ export class MessageState {
     const head = new ByteWriter()
       .u53(this.lastId)
       .u53(this.lastChain)
+      .u53(this.lastRange)
       .u53(this.checkedCount)
       .f64(this.recheckMs);
     return {
@@ -118,6 +122,7 @@ export class MessageState {
       return;
     }
     tally(this.failed, message, change);
+    this.mailboxes.countUnfinished(message, change);
     if (message.principal?.quotas) tally(this.failedOfUsers, message, change);
     countCall(this.mailboxes.byUser[getKind(message)], message, change);
   }

@@ -9,7 +9,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import type { Address, Backlog, Message } from '../common/delivery.js';
+import type { Address, Backlog, EntityRange, Message } from '../common/delivery.js';
 
 /** The estimated heap that a message takes in addition to its arguments and names. */
 const OVERHEAD_BYTES = 512;
@@ -22,7 +22,7 @@ export interface Letter {
   /** See `MessageRecord.id`. */
   readonly id: number;
   readonly message: Message;
-  /** Set if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
+  /** Set for a range, and if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
   readonly isAside?: boolean;
   /** Set for a dead letter whose receiver did not exist. */
   readonly isLate?: boolean;
@@ -37,23 +37,27 @@ export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVER
 /** Adds a message to a backlog, or subtracts it. */
 export function tally(
   backlog: Backlog,
-  { args, key = '', principal, reply, sender }: Message,
+  { args, key = '', principal, range, reply, sender }: Message,
   change: 1 | -1,
 ): void {
   const idBytes =
     (principal?.id.length ?? 0) + (principal?.actor?.length ?? 0) + (principal?.owner?.length ?? 0);
   const principalBytes = principal?.roles.reduce((sum, role) => sum + role.length, idBytes) ?? 0;
+  const rangeBytes = range ? range.from.length + range.to.length : 0;
   backlog.count += change;
   backlog.bytes +=
-    change * (args.length + key.length + sender.length + principalBytes + (reply?.args.length ?? 0));
+    change *
+    (args.length + key.length + sender.length + principalBytes + rangeBytes + (reply?.args.length ?? 0));
 }
 
 export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
-  const { chain, hops, principal, reply, sender, timeMs, timer } = message;
+  const { chain, hops, principal, range, reply, sender, timeMs, timer } = message;
   writeCall(writer, message);
   writer.u8(reply ? 1 : 0);
   if (reply) writeCall(writer, reply).u8(reply.isDeferred ? 1 : 0);
   writer.u8(message.isGuarded ? 1 : 0);
+  writer.u8(range ? 1 : 0);
+  if (range) writer.text(JSON.stringify(range));
   writer.text(sender).f64(timeMs);
   // No timer has the ID 0, so that number stands for a message.
   writer.u53(timer ?? 0);
@@ -68,6 +72,7 @@ export function readMessage(reader: ByteReader): Message {
   return Object.assign(readCall(reader), {
     reply: reader.u8() === 1 ? { ...readCall(reader), isDeferred: reader.u8() === 1 } : undefined,
     isGuarded: reader.u8() === 1,
+    range: reader.u8() === 1 ? (JSON.parse(reader.text()) as EntityRange) : undefined,
     sender: reader.text(),
     timeMs: reader.f64(),
     timer: (reader.u53() as TimerId) || undefined,

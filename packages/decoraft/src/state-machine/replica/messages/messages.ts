@@ -34,15 +34,18 @@
  * - `mailboxes.ts`: the order in which letters run.
  * - This file: accepts letters, runs them, and acts on their outcomes.
  * - `capacity.ts`: the limits on sending, and the end of a wait.
+ * - `ranges.ts`: one message for many entities.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  */
-import { getActor, getUser, withAttribution } from '../../../base/index.js';
+import { DecoraftError, getActor, getUser, withAttribution } from '../../../base/index.js';
 import {
   EntityMissing,
   type MachineId,
   type MessageError,
   type MessageList,
   type MessageSelection,
+  OPERATOR_MACHINE,
+  OPERATOR_NAME,
   type QueueProgress,
   type ResolveMessagesProposal,
   type TimerId,
@@ -50,27 +53,31 @@ import {
 import { encodeStableError, isDeliberate } from '../execution/replies.js';
 import { CallFailed } from '../execution/user-calls.js';
 import { getFirstName } from '../machines/machine-versions.js';
+import { toErrorOutcome } from '../common/entry-result.js';
 import type { PausableWork } from '../common/pausable.js';
 import { type Need, type Shortage, ShortageError } from '../common/shortage.js';
 import type { Section } from '../common/sections.js';
 import type { Timer } from '../timers/timers.js';
-import { Capacity, isMet, MAX_ERROR_LENGTH, type Resources } from './capacity.js';
-import type {
-  Address,
-  Backlog,
-  CommandCause,
-  Delivery,
-  DeliveryFailure,
-  DeliveryOutcome,
-  InterventionListener,
-  Message,
-  NewMessage,
-  ReplyKind,
+import { Capacity, isMet, MAX_ERROR_LENGTH } from './capacity.js';
+import {
+  type Address,
+  type Backlog,
+  type CommandCause,
+  type Delivery,
+  type DeliveryFailure,
+  type DeliveryOutcome,
+  type InterventionListener,
+  isRange,
+  type Message,
+  type NewMessage,
+  type RangeMessage,
+  type ReplyKind,
 } from '../common/delivery.js';
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
-import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
+import { type RangeGroup, Ranges } from './ranges.js';
+import { createFilter, formatCommand, listMailboxes, listMessages, shorten } from './selection.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 const NO_ROOM =
@@ -103,7 +110,7 @@ interface Privileges {
   readonly isOverdue?: boolean;
 }
 
-interface Core extends Resources {
+interface Core extends RangeGroup {
   readonly options: InterventionListener;
   /** See `CommandRunner.deliver`. */
   readonly commands: { deliver(message: Message, hasFullLimit: boolean): DeliveryOutcome };
@@ -121,6 +128,7 @@ export class Messages implements Delivery {
     convertForRestore: (head) => head,
   };
   readonly capacity: Capacity;
+  readonly ranges: Ranges;
   /** The replicated state. Only applying an entry or restoring a snapshot may change it. */
   state = new MessageState();
   /** Whether the letter that runs has passed its deadline, and may take its user to the highest debt. */
@@ -136,6 +144,7 @@ export class Messages implements Delivery {
   constructor(core: Core) {
     this.#core = core;
     this.capacity = new Capacity(core, this);
+    this.ranges = new Ranges(core, this);
   }
 
   get #rules(): Semantics['messages'] {
@@ -175,9 +184,9 @@ export class Messages implements Delivery {
     const sender = this.formatAddress(from);
     // Only a message continues a chain. Each message of a client or timer begins its own.
     const previous = cause?.timer === undefined ? cause : undefined;
-    for (const { args, isGuarded, key, machine, operation, principal, reply } of messages) {
+    for (const { args, isGuarded, key, machine, operation, principal, range, reply } of messages) {
       // The arguments are copied, because they are views that would keep the encoder's whole buffer in memory.
-      this.post({
+      const message: Message = {
         machine,
         operation,
         args: new Uint8Array(args),
@@ -190,18 +199,29 @@ export class Messages implements Delivery {
         principal,
         reply: reply && { ...reply, args: new Uint8Array(reply.args) },
         isGuarded,
-      });
+        range,
+      };
+      this.post(message);
+      if (isRange(message)) this.#core.features.ownership.spread(message);
     }
   }
 
   /** Adds an accepted message to its mailbox, or forwards it if its receiver is in another part of a split group. */
   post(message: Message): void {
+    if (isRange(message)) return this.#postRange(message);
     const { features, visibleIndex: index } = this.#core;
     const neighbour = features.ownership.findRoute(message);
     if (neighbour !== undefined) return features.ownership.forward(neighbour, message);
     this.state.mailboxes.add(this.#createLetter(message));
     if (this.#added.index !== index) this.#added = { index, count: 0 };
     this.#added.count += 1;
+  }
+
+  /** A range that is retried, or that a split has copied, keeps its number. */
+  #postRange(message: RangeMessage): void {
+    if (!this.#core.features.ownership.holdsAnyKey) return;
+    const range = { ...message.range, number: message.range.number || ++this.state.lastRange };
+    this.state.mailboxes.add({ ...this.#createLetter({ ...message, range }), isAside: true });
   }
 
   /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
@@ -248,19 +268,26 @@ export class Messages implements Delivery {
   /** Removes the due timers of a machine, or of all its entities. */
   cancelTimersOfMachine(machine: MachineId): void {
     const { mailboxes } = this.state;
-    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
+    const all = mailboxes.listAll();
     mailboxes.extract(all, ({ message }) => message.machine === machine && message.timer !== undefined);
   }
 
   /** Removes the pending messages and timers of the entities that move to another group, and returns them, the oldest first. */
   extract(isSelected: (machine: MachineId, key: string) => boolean): readonly Message[] {
     const { mailboxes } = this.state;
-    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
+    const all = mailboxes.listAll();
     const letters = mailboxes.extract(
       all,
       ({ message: { key, machine } }) => key !== undefined && isSelected(machine, key),
     );
     return letters.toSorted((left, right) => left.id - right.id).map(({ message }) => message);
+  }
+
+  /** Returns the failed and the pending ranges. Those of one mailbox are in their order. */
+  listRanges(): readonly RangeMessage[] {
+    const { deadLetters, mailboxes } = this.state;
+    const pending = listMailboxes(mailboxes, 'running').flatMap(({ letters }) => letters.toArray());
+    return [...deadLetters.values(), ...pending].map(({ message }) => message).filter(isRange);
   }
 
   // Running them
@@ -271,6 +298,7 @@ export class Messages implements Delivery {
    */
   get nextDueMs(): number {
     const { checkedCount, mailboxes, recheckMs } = this.state;
+    if (this.#findNextRange()) return 0;
     if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return recheckMs;
     return this.#isBehind ? 0 : this.#core.time;
   }
@@ -344,6 +372,68 @@ export class Messages implements Delivery {
     this.#isBehind ||= left === 0;
   }
 
+  /** Runs one round of steps, with the commands of the entities that they reach. */
+  *runRanges(): PausableWork {
+    const { calls, quotas, semantics } = this.#core;
+    const { verdictCount } = calls;
+    let budget: number = semantics.ranges.roundBudget;
+    while (budget > 0) {
+      const mailbox = this.#findNextRange();
+      if (!mailbox) return;
+      this.state.mailboxes.ranges.endTurn(mailbox);
+      const { principal } = mailbox.first.message;
+      const { cost, receivers } = quotas.runDeferred(principal, 'calls', () => this.#stepRange(mailbox));
+      budget -= cost;
+      // These commands run before the next step, so that the ranges that they send go first.
+      for (const receiver of receivers) {
+        yield;
+        if (receiver.place?.kind === 'ready') yield* calls.step(() => this.#runFirst(receiver));
+        if (calls.verdictCount > verdictCount) return;
+      }
+    }
+  }
+
+  #findNextRange(): Mailbox | undefined {
+    const { ranges } = this.state.mailboxes;
+    if (ranges.isEmpty || !this.#core.features.ownership.isReady) return undefined;
+    return ranges.findNext(({ message }) => this.#core.quotas.mayRun(message.principal, 'calls'));
+  }
+
+  /** Takes a step of the first range in a mailbox, or stops that range. Returns the mailboxes of its new messages. */
+  #stepRange(mailbox: Mailbox): { readonly cost: number; readonly receivers: readonly Mailbox[] } {
+    const { mailboxes } = this.state;
+    const message = mailbox.first.message as RangeMessage;
+    const error = this.ranges.findError(message);
+    const obstacle = this.ranges.findObstacle(message);
+    this.noteChange();
+    if (this.#core.features.pausedMachines.has(message.machine)) {
+      mailboxes.pause(mailbox);
+    } else if (error) {
+      this.#failRange(mailbox, error);
+    } else if (obstacle !== undefined) {
+      // Most of these waits only set the pace, so the log does not report them.
+      mailbox.reason = { code: 'Overloaded', message: obstacle };
+      mailboxes.wait(mailbox, { kind: 'step', sinceMs: this.#core.time });
+    } else {
+      const { cost, messages, rest } = this.ranges.takeStep(message);
+      if (rest) mailboxes.advance(mailbox, rest);
+      else mailboxes.shift(mailbox);
+      return { cost, receivers: messages.map((each) => mailboxes.add(this.#createLetter(each))) };
+    }
+    return { cost: 1, receivers: [] };
+  }
+
+  /** Ends the wait of a range. If its obstacle is still there, it has delayed the range of another user for too long. */
+  #wakeRange(mailbox: Mailbox): void {
+    const obstacle = this.ranges.findObstacle(mailbox.first.message);
+    if (obstacle === undefined) this.state.mailboxes.requeue(mailbox);
+    else this.#failRange(mailbox, new DecoraftError('Overloaded', obstacle));
+  }
+
+  #failRange(mailbox: Mailbox, thrown: DecoraftError): void {
+    this.#handleFailure(mailbox, { kind: 'failed', error: toErrorOutcome(this.#core.codec, thrown), thrown });
+  }
+
   /**
    * Checks up to `limit` waiting mailboxes in turn, until each has been checked since the last change. A letter runs
    * before the next check, so that room for one letter does not wake all of them.
@@ -385,6 +475,7 @@ export class Messages implements Delivery {
   #getWaitEndMs(mailbox: Mailbox): number {
     const { need } = mailbox;
     if (need.kind === 'full-limit') return need.dueMs;
+    if (need.kind === 'step' && mailbox.blocksOthers) return need.sinceMs + this.#rules.blocking.failsMs;
     if (need.kind !== 'quota') return Infinity;
     const hadMostRoom = need.overdraft >= this.#core.semantics.quotas.stopsAt.cleanup;
     return this.#getDeadlineMs(mailbox, hadMostRoom ? 'failsMs' : 'overdueMs');
@@ -406,12 +497,14 @@ export class Messages implements Delivery {
     const { message } = mailbox.first;
     this.noteChange();
     if (this.#core.features.pausedMachines.has(message.machine)) return mailboxes.pause(mailbox);
+    if (isRange(message)) return this.#wakeRange(mailbox);
     if (mailboxes.wouldOvertake(mailbox.first)) {
       // An earlier message of the same sender was set aside, so this one queues after it.
       mailboxes.setAside(mailbox);
       return;
     }
     if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#holdFirst(mailbox);
+    if (this.ranges.isObsolete(message)) return mailboxes.shift(mailbox);
     // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
     const failure = this.#attempt(message, {
       hasFullLimit: mailbox.isWaiting && mailbox.need.kind === 'full-limit',
@@ -540,8 +633,8 @@ export class Messages implements Delivery {
       // range, and never removes a letter that has failed in the meantime.
       const dead = { id: ++state.lastId, message: letter.message, error, isLate: isLate(failure) };
       this.#report('failed', dead, error);
-      state.addDeadLetter(dead);
       state.mailboxes.shift(mailbox);
+      state.addDeadLetter(dead);
     }
   }
 
@@ -609,15 +702,16 @@ export class Messages implements Delivery {
     return listMessages(this.#core, this.state, selection);
   }
 
-  /** Retries or discards the failed or waiting messages and timers that an operator has selected. Returns their number. */
+  /** Retries or discards the messages and timers that an operator has selected. Returns their number. */
   resolve({ action, selection }: ResolveMessagesProposal): number {
-    if (action === 'retry' && selection.state === 'waiting') return this.#wakeSelected(selection);
+    if (action === 'retry' && selection.state !== 'failed') return this.#wakeSelected(selection);
     const letters = this.#removeSelected(selection);
     for (const { message } of letters) {
       this.#reportIntervention(message, action === 'retry' ? 'retried' : 'discarded');
       // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
       // reused its ID.
-      if (action === 'retry') this.post({ ...message, timer: undefined });
+      if (action === 'retry')
+        this.post(isRange(message) ? this.ranges.renew(message) : { ...message, timer: undefined });
       else this.fail(message, DISCARDED);
     }
     return letters.length;
@@ -628,7 +722,7 @@ export class Messages implements Delivery {
     const { deadLetters, mailboxes } = this.state;
     const dead = [...deadLetters.values()].filter(isSelected);
     for (const letter of dead) this.state.removeDeadLetter(letter);
-    const pending = mailboxes.extract([...mailboxes.ready.toArray(), ...mailboxes.listStopped()], isSelected);
+    const pending = mailboxes.extract(mailboxes.listAll(), isSelected);
     const removed = [...dead, ...pending];
     for (const { message } of removed) this.#reportIntervention(message, 'removed');
     return removed;
@@ -651,7 +745,7 @@ export class Messages implements Delivery {
     const { mailboxes } = this.state;
     const isSelected = createFilter(this.#core, selection);
     let total = 0;
-    for (const mailbox of mailboxes.listStopped()) {
+    for (const mailbox of listMailboxes(mailboxes, selection.state)) {
       const count = mailbox.letters.toArray().filter(isSelected).length;
       if (count > 0 && mailbox.isWaiting) mailboxes.requeue(mailbox);
       total += count;
@@ -662,8 +756,8 @@ export class Messages implements Delivery {
   #removeSelected(selection: MessageSelection): readonly Letter[] {
     const { state } = this;
     const isSelected = createFilter(this.#core, selection);
-    if (selection.state === 'waiting')
-      return state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
+    if (selection.state !== 'failed')
+      return state.mailboxes.extract(listMailboxes(state.mailboxes, selection.state), isSelected);
     const selected = [...state.deadLetters.values()].filter(isSelected);
     for (const letter of selected) state.removeDeadLetter(letter);
     return selected;
@@ -701,6 +795,7 @@ export class Messages implements Delivery {
   /** Returns `machine`, or `machine/key` for an entity. */
   formatAddress({ key, machine }: Address): string {
     const { machines } = this.#core;
+    if (machine === OPERATOR_MACHINE) return OPERATOR_NAME;
     const known = machines.findTable(machine) ?? machines.removals.get(machine);
     // Mailboxes keep the order of each sender by this text, so it must not change with the registered name.
     const name = known ? getFirstName(known) : `#${machine}`;

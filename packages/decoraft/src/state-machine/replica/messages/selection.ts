@@ -1,4 +1,4 @@
-/** Finds the dead and waiting letters that an operator has selected, and describes them. */
+/** Finds the letters that an operator has selected, and describes them. */
 import {
   type MachineId,
   MAX_LISTED_MESSAGES,
@@ -8,7 +8,8 @@ import {
   toJson,
 } from '../../../protocol/index.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
-import type { Message } from '../common/delivery.js';
+import { isRange, type Message } from '../common/delivery.js';
+import type { Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import type { MessageState, StoppedLetter } from './message-state.js';
 
@@ -35,6 +36,18 @@ function formatMachine({ machines }: ReplicaContext, machine: MachineId): string
   return (machines.findTable(machine) ?? machines.removals.get(machine))?.name ?? `#${machine}`;
 }
 
+/** See `MessageRecord.key`. */
+function describeReceiver({ codec }: ReplicaContext, message: Message): string | undefined {
+  return isRange(message) ? (codec.decode(message.args) as [string])[0] : message.key;
+}
+
+/** Returns the mailboxes of the letters that are `running`, or else of those that are `waiting`. */
+export function listMailboxes(mailboxes: Mailboxes, state: MessageSelection['state']): readonly Mailbox[] {
+  const stopped = mailboxes.listStopped();
+  if (state !== 'running') return stopped;
+  return [...mailboxes.ranges.toArray(), ...stopped.filter(({ first }) => isRange(first.message))];
+}
+
 /** Returns the test for all conditions of a selection, except for its `state`. */
 export function createFilter(core: ReplicaContext, selection: MessageSelection): (letter: Letter) => boolean {
   const { command, from = 0, key, to = Infinity } = selection;
@@ -43,7 +56,7 @@ export function createFilter(core: ReplicaContext, selection: MessageSelection):
   return ({ id, message }) =>
     id >= from &&
     id <= to &&
-    (key === undefined || key === message.key) &&
+    (key === undefined || key === describeReceiver(core, message)) &&
     (command === undefined || hasCommand(message));
 }
 
@@ -54,7 +67,7 @@ export function listMessages(
   selection: MessageSelection,
 ): MessageList {
   const isSelected = createFilter(core, selection);
-  const letters = selection.state === 'failed' ? state.deadLetters.values() : listWaiting(state);
+  const letters = selection.state === 'failed' ? state.deadLetters.values() : listPending(state, selection);
   let candidates: StoppedLetter[] = [];
   let count = 0;
   let lastId = 0;
@@ -74,17 +87,19 @@ function keepLowestIds(letters: readonly StoppedLetter[]): StoppedLetter[] {
   return letters.toSorted((left, right) => left.id - right.id).slice(0, MAX_LISTED_MESSAGES);
 }
 
-/** Yields the letters of all stopped mailboxes. Each has the error that stops the first letter of its mailbox. */
-function* listWaiting({ mailboxes }: MessageState): Iterable<StoppedLetter> {
-  for (const { letters, reason } of mailboxes.listStopped()) {
+/** Yields the letters in a state. Each has the error that stops the first letter of its mailbox. */
+function* listPending({ mailboxes }: MessageState, { state }: MessageSelection): Iterable<StoppedLetter> {
+  for (const { letters, place, reason } of listMailboxes(mailboxes, state)) {
+    const error = place?.kind === 'ranges' ? undefined : reason;
     for (let entry = letters.firstEntry; entry; entry = entry.after)
-      yield { id: entry.item.id, message: entry.item.message, error: reason };
+      yield { id: entry.item.id, message: entry.item.message, error };
   }
 }
 
 function toRecord(core: ReplicaContext, letter: StoppedLetter, maxArgumentsLength: number): MessageRecord {
   const { error, id, message } = letter;
-  const { key, principal, sender, timeMs } = message;
+  const { principal, sender, timeMs } = message;
+  const key = describeReceiver(core, message);
   const values = core.codec.decode(message.args) as unknown[];
   // The first argument of a message to an entity is its key, which the record has already.
   const array = toJson(key === undefined ? values : values.slice(1));
@@ -99,6 +114,7 @@ function toRecord(core: ReplicaContext, letter: StoppedLetter, maxArgumentsLengt
     principal: principal?.id,
     timeMs,
     error,
+    ...(isRange(message) && { reached: message.range.sent }),
   };
 }
 

@@ -1,3 +1,6 @@
+import type { RowKey } from '../../../base/index.js';
+import type { RangeSelection } from '../../../protocol/index.js';
+import type { EntityRange } from '../common/delivery.js';
 import type { StateDecoder } from '../../fields/decoder.js';
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';
@@ -14,9 +17,26 @@ export interface Visit {
   wake(): RegisteredMachine;
 }
 
+/** Finds the entities of a range: see `messages/ranges.ts`. Runs no code of the user. The machine must be active. */
+export interface RangeReader {
+  /** @throws DecoraftError `InvalidArgument` */
+  create(selection: RangeSelection): EntityRange;
+  /** Returns the ID that an index has in the active release, if that has the index. */
+  findIndexId(operation: number): string | undefined;
+  /** Returns the entities after the cursor. Returns fewer than `limit` only at the end of the range. */
+  list(range: EntityRange, limit: number): readonly { readonly key: string; readonly position: RowKey }[];
+  /** Marks a listed entity, and removes its marks of finished ranges. Returns false if the range must skip it. */
+  reach(key: string, range: EntityRange, isUnfinished: (range: number) => boolean): boolean;
+  /** Whether an entity that was reached still exists, and is still in the range. */
+  contains(key: string, range: EntityRange): boolean;
+  /** Returns the number of entries that an entity has in all indexes. */
+  countEntries(key: string): number;
+}
+
 /** The keys of a machine that has one instance per key. */
 export interface InstanceKeys {
   readonly count: number;
+  readonly ranges: RangeReader;
   /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
   exists(key: unknown): boolean;
   /** The key must be valid. */

@@ -16,7 +16,7 @@ import type {
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { Invocation, Trace } from '../execution/invocation.js';
-import type { Address, Backlog, Message } from '../common/delivery.js';
+import type { Address, Backlog, Message, RangeMessage } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -143,6 +143,8 @@ export interface Ownership {
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
+  /** Sends a copy of a new range towards each other group that may hold some of its entities. */
+  spread(message: RangeMessage): void;
   readonly backlogs?: UserBacklogs;
   /** Whether the machines that this class may send messages to are active in the other groups. */
   mayActivate(own: RegisteredMachine): boolean;
@@ -162,6 +164,8 @@ export interface UserBacklogs {
   getRemote(user: string): number;
   /** The same for `GroupLedger.getOverdrawn`. */
   getRemoteDebt(user: string, holding: DebtHolding): number;
+  /** The same for `GroupLedger.getMinRangeHops`. */
+  getRemoteRangeHops(user: string): number;
   /** Updates the reports of this group at once. */
   review(): void;
 }
@@ -183,6 +187,7 @@ const OWNS_EVERYTHING: Ownership = {
   findRoute: () => undefined,
   getOutgoing: () => ({ count: 0, bytes: 0 }),
   forward() {},
+  spread() {},
   mayActivate: () => true,
   listAwaited: () => [],
   isAbandoned: () => false,

@@ -1,4 +1,5 @@
 import type { Instances } from '../../replica/registry/instances.js';
+import { EntityRanges } from './entity-ranges.js';
 import { EntityVisit } from './entity-visit.js';
 import type { EntityStore } from './entity-store.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
@@ -16,6 +17,7 @@ export function createEntityInstances(
       get count() {
         return store.status.count;
       },
+      ranges: new EntityRanges(core, store),
       exists: (key) => store.load(key).exists,
       visit: (key) => new EntityVisit(store, key),
       copy: (key) => store.copy(key),

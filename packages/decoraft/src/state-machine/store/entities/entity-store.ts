@@ -75,6 +75,7 @@ export interface EntityGroup extends ReplicaContext {
   readonly options: EntityStoresOptions;
   readonly tables: TableStores;
   readonly builds: { noteChange(machine: MachineId, key: string): void };
+  readonly messages: { readonly state: { readonly lastRange: number } };
   readonly commands: {
     release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;
   };
@@ -614,6 +615,7 @@ export class EntityStore {
 
   #create(entity: Entity): void {
     entity.exists = true;
+    entity.header.createdAfterRange = this.#core.messages.state.lastRange;
     this.#cache.add(entity);
   }
 

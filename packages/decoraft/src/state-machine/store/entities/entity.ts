@@ -87,6 +87,8 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
       meter: undefined,
       owner: undefined,
       awaitedLink: undefined,
+      createdAfterRange: 0,
+      reachedBy: NONE,
       entries: NONE,
     };
     this.#stateBytes = stored?.state.length ?? 0;

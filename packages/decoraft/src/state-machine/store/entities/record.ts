@@ -47,6 +47,10 @@ export interface EntityHeader {
   owner: string | undefined;
   /** Set while an import has only stored some parts of the entity: see `ImportedPart`. */
   awaitedLink: string | undefined;
+  /** The number of the latest range that had arrived when the entity was created: see `replica/messages/ranges.ts`. */
+  createdAfterRange: number;
+  /** The numbers of the ranges of indexes that have reached the entity. The next range removes those that have ended. */
+  reachedBy: readonly number[];
   /** One for each index that was active at its last command or sweep. */
   entries: Entries;
 }
@@ -69,6 +73,7 @@ const HAS_OWNER = 2;
 const IS_PRIVATE = 4;
 const HAS_OTHER_CALLERS = 8;
 const AWAITS_LINK = 16;
+const HAS_RANGES = 32;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -111,6 +116,8 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     meter: undefined,
     owner: undefined,
     awaitedLink: undefined,
+    createdAfterRange: 0,
+    reachedBy: NONE,
     entries: NONE,
   };
   readOptional(reader, header);
@@ -124,13 +131,17 @@ function readList<Item>(reader: ByteReader, read: (reader: ByteReader) => Item):
   return items.length > 0 ? items : NONE;
 }
 
-function writeOptional(writer: ByteWriter, { awaitedLink, meter, owner }: EntityHeader): void {
+function writeOptional(writer: ByteWriter, header: EntityHeader): void {
+  const { awaitedLink, createdAfterRange, meter, owner, reachedBy } = header;
+  const hasRanges = createdAfterRange > 0 || reachedBy.length > 0;
   const ofMeter = (meter?.isPrivate ? IS_PRIVATE : 0) | (meter?.hasOtherCallers ? HAS_OTHER_CALLERS : 0);
   const ofTexts = (owner === undefined ? 0 : HAS_OWNER) | (awaitedLink === undefined ? 0 : AWAITS_LINK);
-  writer.u8((meter ? HAS_METER : 0) | ofTexts | ofMeter);
+  writer.u8((meter ? HAS_METER : 0) | (hasRanges ? HAS_RANGES : 0) | ofTexts | ofMeter);
   if (meter) writeMeter(writer, meter);
   if (owner !== undefined) writer.text(owner);
   if (awaitedLink !== undefined) writer.text(awaitedLink);
+  if (hasRanges) writer.u53(createdAfterRange).u32(reachedBy.length);
+  for (const range of reachedBy) writer.u53(range);
 }
 
 function readOptional(reader: ByteReader, header: EntityHeader): void {
@@ -139,6 +150,10 @@ function readOptional(reader: ByteReader, header: EntityHeader): void {
   if (flags & HAS_METER) header.meter = readMeter(reader, use);
   if (flags & HAS_OWNER) header.owner = reader.text();
   if (flags & AWAITS_LINK) header.awaitedLink = reader.text();
+  if (flags & HAS_RANGES) {
+    header.createdAfterRange = reader.u53();
+    header.reachedBy = readList(reader, () => reader.u53());
+  }
 }
 
 function readTimer(reader: ByteReader): EntityTimer {

@@ -154,6 +154,11 @@ export class MachineIndexes {
     return new OpenIndex(changes.getDraft(this.#store), index, this.#table);
   }
 
+  /** Returns the ID of an index of the active release. */
+  findId(name: string): string | undefined {
+    return this.#active.all.find((each) => each.name === name)?.id;
+  }
+
   /** If a range lies in a partition that has moved, returns an empty page that leads to the child with that partition. */
   findRedirect(name: string, range: IndexRange): PartPage | undefined {
     const { ownership } = this.#core.features;

@@ -1,0 +1,103 @@
+import { choose, type Stage } from 'decoraft/internal/testing';
+import { entities } from 'decoraft/server';
+import { FirstFolder, ReversedFolder } from '../../../state-machine/ranges/releases.js';
+import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
+import { call, check, type Feature, listReplicas } from '../feature.js';
+import { requestAtLeaders } from '../links/leaders.js';
+import { switchRelease } from './rollbacks.js';
+
+const MACHINE = 'folders';
+/** Each child has many keys in the index, so that a range over a few children takes several entries. */
+const KEYS_PER_CHILD = 20;
+const CHILDREN = 6;
+
+/** Returns the folders below a root, each with its parent. The first child has two further levels. */
+function listTree(root: string): (readonly [key: string, parent: string])[] {
+  const children = Array.from({ length: CHILDREN }, (_, at) => [`${root}/${at}`, root] as const);
+  return [...children, [`${root}/0/0`, `${root}/0`], [`${root}/0/0/0`, `${root}/0/0`]];
+}
+
+/**
+ * Clients build trees, stamp the children with `sendEach`, and delete some trees in a cascade. Each child has each stamp
+ * of its root once, and no folder outlives its root. With rollbacks, the index changes back and forth meanwhile.
+ */
+export const ranges: Feature = {
+  name: 'ranges',
+  needs: ['entities'],
+  create({ count, has, note, random: draw }) {
+    const roots: string[] = [];
+    let isPublished = false;
+    function publish({ cluster }: Stage): void {
+      if (!isPublished) cluster.build = { ...cluster.build, [MACHINE]: () => entities(ReversedFolder) };
+      isPublished = true;
+    }
+    function retry(stage: Stage): void {
+      const selection = { state: 'failed', command: MACHINE } as const;
+      const failed = listReplicas(stage).flatMap(({ replica }) => replica.messages.list(selection).records);
+      if (failed.length === 0) return;
+      for (const { args, key } of failed) count('retried', `${key} ${args}`);
+      requestAtLeaders(stage, MACHINE, 'retry', (_, { proposer }) =>
+        proposer.proposeOwn({ kind: 'resolve-messages', action: 'retry', selection }),
+      );
+    }
+    return {
+      machines: { [MACHINE]: () => entities(FirstFolder) },
+      use({ client, random }) {
+        const addRoot = (): string => roots[roots.push(`r${roots.length}`) - 1]!;
+        const drawRanks = () => Array.from({ length: KEYS_PER_CHILD }, () => Math.floor(2_000 * random()));
+        let built: string | undefined;
+        let lastStamp = 0;
+        return {
+          async round() {
+            const root = built ?? addRoot();
+            const isNew = built === undefined;
+            // A call that has failed may still run later, so the next round then begins another tree.
+            built = undefined;
+            if (isNew) {
+              await call(client, MACHINE, root).run('place', 'top', [0]);
+              const place = ([key, parent]: readonly [string, string]) =>
+                call(client, MACHINE, key).run('place', parent, drawRanks());
+              await Promise.all(listTree(root).map(place));
+            }
+            await call(client, MACHINE, root).run('stampChildren', String(++lastStamp));
+            note();
+            if (random() < 0.2) await call(client, MACHINE, root).run('removeTree');
+            else built = root;
+          },
+        };
+      },
+      operate(stage) {
+        if (draw() < 0.3) retry(stage);
+        if (!has('rollbacks') || roots.length === 0) return;
+        publish(stage);
+        maybeUpgradeNode(stage, draw, 0.2);
+        if (draw() < 0.3) switchRelease(stage, MACHINE, choose(draw, ['newest', undefined] as const));
+      },
+      finish(stage) {
+        if (isPublished) upgradeAllNodes(stage);
+      },
+      async audit(client, stage) {
+        retry(stage);
+        const read = (key: string) => call(client, MACHINE, key).read<string[] | undefined>('read');
+        for (const root of roots) {
+          const expected = await read(root);
+          for (const [key, parent] of listTree(root)) {
+            const actual = await read(key);
+            check(
+              expected !== undefined || actual === undefined,
+              'cascades-finish',
+              `${key} has outlived its root`,
+            );
+            // A retry changes the order of ranges.
+            const [own, ofRoot] = [actual, expected].map((stamps = []) => stamps.toSorted().join());
+            check(
+              parent !== root || own === ofRoot,
+              'ranges-reach-once',
+              `${key} has the stamps ${own}, not ${ofRoot}`,
+            );
+          }
+        }
+      },
+    };
+  },
+};
