@@ -143,6 +143,20 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'part',
   },
   {
+    name: 'pages: a live list collects drained pages',
+    test: 'test/state-machine/pages/tracker.slow.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-list.ts',
+    find: 'for (const page of this.#wanted) page.mayJoin = true;',
+    replace: '',
+  },
+  {
+    name: 'pages: skipped entries push items out of a live list',
+    test: 'test/state-machine/pages/tracker.slow.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-list.ts',
+    find: 'isShort && next !== undefined',
+    replace: "isShort && next === ''",
+  },
+  {
     name: 'indexes: a bound widens the prefix of a range',
     test: 'test/state-machine/indexes/lists.test.ts',
     file: 'packages/decoraft/src/rows/ordered-keys.ts',

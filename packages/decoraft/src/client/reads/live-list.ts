@@ -76,7 +76,7 @@ interface Page<Item> {
   /**
    * Whether the page joins its successor when it is empty. False until it, or a page that it joins, has had an item.
    * An index, or a query that filters its rows, can return an empty page with a `next`. Such a page would otherwise
-   * be divided and joined forever.
+   * be divided and joined forever. `#noteOutgrown` gives it another try.
    */
   mayJoin: boolean;
 }
@@ -101,6 +101,8 @@ export class PagedList<Item> implements LiveList<Item> {
   #minCount: number;
   /** The number of reloads since all wanted pages were last live. */
   #reloadCount = 0;
+  /** See {@link #noteOutgrown}. */
+  #outgrownCount = 0;
   /** While this is set, the state has its items in place of those of {@link #shown}. */
   #guess: Guess<ListPage<Item>> | undefined;
   #stopGuessing: (() => void) | undefined;
@@ -251,6 +253,7 @@ export class PagedList<Item> implements LiveList<Item> {
       const following = this.#wanted[at + 1];
       if (!following) return this.#extend(page, value);
       if (value.next !== undefined && !isComplete(page, value)) {
+        if (page.complete) this.#noteOutgrown();
         this.#wanted = this.#wanted.toSpliced(at, 1, ...this.#divide(page, value.next, value.items.length));
         return true;
       }
@@ -266,14 +269,30 @@ export class PagedList<Item> implements LiveList<Item> {
     return false;
   }
 
+  /**
+   * Entries that a filter skips may move from old pages to new ones, and the list cannot see that the old ones have
+   * drained. So all empty pages try to join whenever divisions have doubled the number of pages.
+   */
+  #noteOutgrown(): void {
+    this.#outgrownCount += 1;
+    if (2 * this.#outgrownCount < this.#wanted.length) return;
+    this.#outgrownCount = 0;
+    for (const page of this.#wanted) page.mayJoin = true;
+  }
+
   /** Loads further items if the user or {@link #minCount} needs them. Returns whether it has done so. */
   #extend(last: Page<Item>, { items, next }: ListPage<Item>): boolean {
     const isRequested = this.#more === 'requested';
     if (isRequested) this.#more = 'loading';
+    const isShort = items.length < last.request.limit;
+    if (isShort && next !== undefined) {
+      // New entries that a filter skips may have pushed items, or the end of the list, beyond the scan of this page.
+      const { hasMore, items: shownItems } = this.#state;
+      this.#minCount = Math.max(this.#minCount, shownItems.length + (hasMore ? 0 : this.#request.limit));
+    }
     const missingCount = this.#countMissing();
     if (next === undefined || this.#probeError || (!isRequested && missingCount <= 0)) return false;
     const limit = last.request.limit + missingCount;
-    const isShort = items.length < last.request.limit;
     if (isShort && this.#wanted.length >= this.#shown.length + MAX_SHORT_PAGES) return false;
     if (isShort) this.#more = 'loading';
     const canGrow = !isRequested && !isShort && missingCount < this.#request.limit && limit <= this.#maxLimit;
