@@ -12,25 +12,26 @@ cmd terminate(): boolean
 cmd manage(action: "pause" | "resume" | "upgrade" | "restart" | "abort", options?: { step?: number;
   isDryRun?: boolean; ignoresArguments?: boolean }): void
 cmd resolveStep(step: number, action: "retry" | "fail" | "complete" | "reject", outcome?: unknown): void
-qry byState($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: [RunState, number] }[]; next?: string;
-  isIncomplete?: true }
+qry byState($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [RunState, number] }[]; next?: string }
 internal cmd $resume(ticket?: { uuid: string; step?: number; child?: { parent: string; seed: string } },
   kind?: "value" | "error" | "failure" | "refused" | "unusable", data?: Uint8Array): void
 internal cmd $advance(): void
 internal cmd $stop(parentUuid: string, how: "cancel" | "terminate"): void
-qry $calls($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
+qry $calls($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
   limit: number }): { items: { entity: string; key: [string, number]; value: string | undefined }[];
-  next?: string; isIncomplete?: true }
-qry $running($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number,
-  number] }[]; next?: string; isIncomplete?: true }
+  next?: string }
+qry $running($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string, number, number] }[]; next?: string }
 type RunError = { code: string; message: string; data?: unknown }
 type RunState = "running" | "paused" | "completed" | "failed" | "cancelled" | "terminated"
 type RunStatus<string> = { state: "completed"; startedMs: number; endedMs: number; result: string } |

@@ -4,11 +4,11 @@
 /** The operations of `Folder` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Folder
-qry byParent($range: { prefix?: string | number | boolean | (string | number | boolean)[];
-  startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, number] }[];
-  next?: string; isIncomplete?: true }
+qry byParent($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, number] }[]; next?: string }
 cmd place(parent: string, ranks: number[]): void
 cmd setLocked(isLocked: boolean): void
 cmd stampChildren(text: string): void
