@@ -110,6 +110,8 @@ export class IndexBuilds {
         build.visited += 1;
       },
     });
+    // A blocked build may last for days, and must not keep the key of an entity that is erased meanwhile.
+    if (build.hasPassEnded) build.after = '';
   }
 
   /** Whether all staged indexes of a machine are complete and valid at this moment. */
