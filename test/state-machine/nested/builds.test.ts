@@ -121,9 +121,12 @@ it('the calls of new clients wait for the switch', { tags: 'slow' }, async () =>
   const seen = collect(judge.watchGuess());
   await expect(cluster.during(judge.judge())).rejects.toThrow('waits for its indexes');
   const page = scores.ranking({ limit: 9 });
+  const livePages = collect(scores.live.ranking({ limit: 9 }));
+  // This query shares a request with the waiting one.
+  expect(await cluster.during(scores.get('one').total())).toBe(1);
   await cluster.during(scores.get('twin').add(1));
-  await cluster.during(judge.judge());
   expect((await cluster.during(page)).items).toHaveLength(2);
-  await cluster.until('the live result arrives', () => seen.length > 0);
+  await cluster.during(judge.judge());
+  await cluster.until('the live results arrive', () => seen.length > 0 && livePages.length > 0);
   expect(seen).toEqual(['twin']);
 });

@@ -12,8 +12,10 @@ import {
 import {
   type BatchResponse,
   CONSISTENCIES,
+  createBuildingError,
   encodeQuery,
   GROUP_METHOD,
+  isBuilding,
   isConsistency,
   isEntityMissing,
   MAX_BATCH_CALLS,
@@ -276,9 +278,15 @@ function settle(
   const error = getReplyError(reply);
   if (error && follow(query, error)) return true;
   if (error && query.args.adapt(error)) return false;
-  query.refusal = error && needsOtherBuild(error) ? error : undefined;
+  query.refusal = error && toRefusal(error);
   if (!query.refusal) deliverReply(reply, query.call, query.resolvers);
   return !query.refusal;
+}
+
+/** Returns `undefined` unless another node, or a later attempt, may have a result. */
+function toRefusal(error: DecoraftError): DecoraftError | undefined {
+  if (!isBuilding(error)) return needsOtherBuild(error) ? error : undefined;
+  return error.code === 'Unavailable' ? error : createBuildingError(getErrorMessageWithoutCode(error));
 }
 
 function areEqual(one: CallOptions, other: CallOptions): boolean {

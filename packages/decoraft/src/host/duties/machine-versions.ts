@@ -125,6 +125,8 @@ const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 4_000;
 /** The time for which a member that does not respond may delay the first commands of a new leader. */
 const MAX_QUERY_WAIT_MS = 250;
+/** A command that needs a staged release only waits for a short build: it delays all later commands of its session. */
+const MAX_BUILD_WAIT_MS = 3_000;
 
 /**
  * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
@@ -209,22 +211,20 @@ export class MachineUpgradeCoordinator implements Duty {
    * Lets a leader try to switch before it answers queries, so that a new query works directly after a deployment.
    * Returns `undefined` if they need not wait. Never rejects.
    *
-   * @throws DecoraftError `NoLeader` for a new query during an election; `Unavailable` while its release is staged.
+   * @throws DecoraftError `NoLeader` for a new query during an election.
    */
   switchForQueries(node: RaftNode, queries: readonly Call[]): Promise<void> | undefined {
     const maySwitch = node.isLeader
       ? this.whenSwitched !== undefined || this.#waiting.length > 0
       : !node.state.leader;
+    if (!maySwitch) return undefined;
     const { machines } = node.replica;
-    if (!maySwitch && machines.staged.all.length === 0) return undefined;
     for (const { machine, operation } of queries) {
       const found = machines.find(machines.translateId(machine));
       if (!found || found.active === found.newest) continue;
       if (this.whenSwitched) return this.whenSwitched;
       const isAdded = found.newest.operations.has(operation) && !found.active.operations.has(operation);
       if (!isAdded || machines.activations.isHeld) continue;
-      assertNotStaged(node, found.id, `a query of ${found.name}`);
-      if (!maySwitch) continue;
       if (node.isLeader) return this.trySwitch(node);
       throw createRefusal(
         'NoLeader',
@@ -287,7 +287,12 @@ export class MachineUpgradeCoordinator implements Duty {
     this.#used.add(machine);
     while (this.#used.has(machine)) await this.#startRound(node);
     if (!node.isLeader) return;
-    assertNotStaged(node, machine, call);
+    const staged = machines.staged.find(getApplication(newest));
+    if (staged) {
+      const reason = 'its release waits for its indexes; retry when `decoraft status` shows it as active';
+      const mayWait = node.replica.readClock() - staged.timeMs < MAX_BUILD_WAIT_MS;
+      throw mayWait ? createRefusal('Unavailable', `${call}: ${reason}`) : refuse(reason);
+    }
     const { members = [] } = this.#waiting.find((wait) => wait.machine === machines.findName(machine)) ?? {};
     if (members.length > 0) {
       throw refuse(`${members.join(', ')} cannot run it, or did not respond; retry when all members run it`);
@@ -400,14 +405,6 @@ export class MachineUpgradeCoordinator implements Duty {
     }
     this.#resetRetry();
   }
-}
-
-/** @throws DecoraftError `Unavailable`, so that a client of the new release retries until its deadline. */
-function assertNotStaged({ replica }: RaftNode, machine: MachineId, call: string): void {
-  const table = replica.machines.staged.of(machine)?.table;
-  if (!table) return;
-  const problem = `${call} needs release ${table.release}, which waits for its indexes`;
-  throw createRefusal('Unavailable', `${problem}; retry, or see \`decoraft status\``);
 }
 
 function describePending(

@@ -551,7 +551,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     try {
       return { kind: 'value', value: this.queries.run(call, checkAccess) };
     } catch (thrown) {
-      return toErrorOutcome(this.codec, thrown);
+      return toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown));
     }
   }
 
@@ -568,7 +568,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       return this.queries.watch(call, onChange, checkAccess);
     } catch (thrown) {
       this.live.unwatch(onChange);
-      return { outcome: toErrorOutcome(this.codec, thrown) };
+      return { outcome: toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown)) };
     }
   }
 

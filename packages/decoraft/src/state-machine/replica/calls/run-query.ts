@@ -3,6 +3,7 @@ import {
   type CheckAccess,
   DecoraftError,
   getErrorMessageWithoutCode,
+  hasCode,
   type Principal,
   readUserValue,
 } from '../../../base/index.js';
@@ -132,6 +133,18 @@ export class QueryRunner {
       const readArguments = (): readonly unknown[] => bound.readNew(args);
       return this.#runMeasured({ bound, key, readArguments, principal });
     });
+  }
+
+  /** If a staged release may accept a query that the active one has refused, makes its client wait for the switch. */
+  explainRefusal(call: Call, thrown: unknown): unknown {
+    const { machines } = this.#options;
+    const staged = machines.staged.of(machines.translateId(call.machine))?.table;
+    const operation = staged?.operations.get(call.operation);
+    if (!staged || !operation || !hasCode(thrown, 'SchemaMismatch', 'Unimplemented')) return thrown;
+    // The data has the active contract, to which the client may still adapt.
+    const { code, data } = DecoraftError.from(thrown);
+    const problem = `${staged.name}.${operation.name} needs release ${staged.release}, which waits for its indexes`;
+    return new DecoraftError(code, problem, { data: { ...(data as object), isBuilding: true } });
   }
 
   /** Runs access rules outside of a command or query. */
