@@ -1,6 +1,7 @@
 import { Counter } from '@decoraft/collections';
 import { CounterClient } from '@decoraft/collections/client';
 import { DecoraftError } from 'decoraft/client';
+import { type ErrorCode, NEXT_STEP } from 'decoraft/internal/base';
 import { expect, it, onTestFinished } from 'vitest';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
@@ -14,9 +15,25 @@ it('plainMessage is the message of the machine, without codes and method', async
   expect(error.message).toBe(`CommandRejected: visits.reset: InvalidArgument: ${error.plainMessage}`);
 });
 
-it('plainMessage of any other error lacks only the code', () => {
-  const error = new DecoraftError('Unavailable', 'a: no node responds', { data: { message: 'other' } });
-  expect(error.plainMessage).toBe('a: no node responds');
+it.each([
+  ['Overloaded', { quota: 'storedBytes' }, 'your account has reached a limit'],
+  ['Overloaded', { quota: 'loggedBytes', retryAfterMs: 5 }, 'too many requests; try again later'],
+  ['InvalidArgument', { quota: 'commandBytes' }, 'the request is too large'],
+  ['NoSpace', undefined, 'the service is unavailable; try again later'],
+  ['NotFound', undefined, 'a problem'],
+  ['CommandRejected', { code: 'Overloaded', message: 'Overloaded: full; raise maxBytes' }, 'full'],
+  ['CommandRejected', { message: 'sold out; come again' }, 'sold out; come again'],
+] as const)('plainMessage of %s with %j is for end users', (code, data, expected) => {
+  expect(new DecoraftError(code, 'a problem; raise a limit', { data }).plainMessage).toBe(expected);
+});
+
+it('plainMessage has no advice for operators, whatever the code', () => {
+  for (const code of Object.keys(NEXT_STEP) as ErrorCode[])
+    expect(new DecoraftError(code, 'a problem; raise a limit').plainMessage).not.toContain('raise');
+});
+
+it('plainMessage keeps the text of an error of the page', () => {
+  expect(DecoraftError.from(new Error('wrong password')).plainMessage).toBe('wrong password');
 });
 
 it('plainMessage keeps the colons of an AlreadyExists that no index has thrown', () => {

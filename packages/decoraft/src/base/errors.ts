@@ -46,6 +46,22 @@ export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(NEXT_STEP, code);
 }
 
+const TRY_LATER = 'the service is unavailable; try again later';
+
+/** The texts for end users, who can neither understand nor repair a problem of the cluster. */
+const PLAIN_MESSAGES: Record<NextStep, string> = {
+  'fix the call': 'the request could not be completed',
+  'ask another node': TRY_LATER,
+  'try later': TRY_LATER,
+  'may have happened': 'the request was not confirmed; check its result before you repeat it',
+  'sign in': 'you are not signed in',
+  'start over': 'the connection was interrupted; start again',
+  'call an operator': TRY_LATER,
+};
+
+/** A message has the form `problem; advice`, and the advice is for developers or operators. */
+const withoutAdvice = (message: string): string => message.split('; ')[0]!;
+
 export interface DecoraftErrorOptions {
   /** The underlying error. Never sent over the network. */
   readonly cause?: unknown;
@@ -95,18 +111,31 @@ export class DecoraftError extends Error {
   }
 
   /**
-   * The message without prefixes, to show to users. For `CommandRejected`, it is the message that the machine
-   * or service has thrown: `the title is empty`. For other codes, it is `message` without the code,
-   * and for `AlreadyExists` also without the index.
+   * A text to show to end users, without advice for developers or operators. For `CommandRejected`, it is the message
+   * that the machine or service has thrown: `the title is empty`. For `InvalidArgument`, `NotFound` and
+   * `AlreadyExists`, it is the problem that `message` names. For a quota and for other codes, it is a fixed sentence.
    */
   get plainMessage(): string {
-    if (this.code === 'AlreadyExists' && getDetail(this, 'indexName'))
-      return getErrorMessageWithoutCode(this).replace(/^.*: /, '');
-    const message = this.code === 'CommandRejected' ? getDetail(this, 'message') : undefined;
-    if (typeof message !== 'string') return getErrorMessageWithoutCode(this);
-    // The machine may have thrown a DecoraftError, whose message starts with its code.
-    const prefix = `${String(getDetail(this, 'code'))}: `;
-    return message.startsWith(prefix) ? message.slice(prefix.length) : message;
+    const { cause, code } = this;
+    const message = getErrorMessageWithoutCode(this);
+    if (code === 'CommandRejected') {
+      const thrown = getDetail(this, 'message');
+      if (typeof thrown !== 'string') return withoutAdvice(message);
+      // The method may have passed on a DecoraftError, whose message starts with its code.
+      const thrownCode = String(getDetail(this, 'code'));
+      if (!thrown.startsWith(`${thrownCode}: `)) return thrown;
+      const text = thrown.slice(`${thrownCode}: `.length);
+      return isErrorCode(thrownCode) ? withoutAdvice(text) : text;
+    }
+    if (getDetail(this, 'quota')) {
+      if (code === 'InvalidArgument') return 'the request is too large';
+      return this.retryAfterMs ? 'too many requests; try again later' : 'your account has reached a limit';
+    }
+    if (code === 'AlreadyExists' && getDetail(this, 'indexName')) return message.replace(/^.*: /, '');
+    // The application has written the messages of its schemas, and of the errors that it passes to `from`.
+    if (this.issues || (code === 'Internal' && message === getErrorMessage(cause))) return message;
+    if (hasCode(this, 'InvalidArgument', 'NotFound', 'AlreadyExists')) return withoutAdvice(message);
+    return code === 'PermissionDenied' ? 'you are not allowed to do this' : PLAIN_MESSAGES[this.nextStep];
   }
 
   /** The delay before a retry that an overloaded node has requested, in milliseconds. */
