@@ -158,6 +158,16 @@ groups:
           description: 'Raise the limit of open files, or find the leak in your code. Near the limit, the node refuses new users and postpones snapshots.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-runs-out-of-file-descriptors'
 
+      - alert: DecoraftUserNearQuota
+        expr: max without (instance, pod) (decoraft_users_near_quota > 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A user of group {{ $labels.group }} is at or near a quota.'
+          description: 'At the quota, its commands that add data fail. The console names the user. Raise its quota, give the nodes more room, or revoke it.'
+          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-user-is-near-a-quota'
+
       - alert: DecoraftNearlyFull
         expr: max without (group) (decoraft_space_used_bytes / decoraft_space_quota_bytes) > 0.75
         for: 5m

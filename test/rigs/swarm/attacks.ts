@@ -111,6 +111,8 @@ const ATTACKS: Record<LimitName, Attack | string> = {
   },
   storedBytes: { times: 8, press: byAnyRoute({ kind: 'store', key: SHARED, length: 5_000 }) },
   machineBytes: { times: 8, press: byAnyRoute({ kind: 'store', length: 5_000 }) },
+  entityBytes: 'it is at least 8 MiB, which would slow down every hostile seed',
+  commandBytes: 'it is at least 8 MiB, which would slow down every hostile seed',
   keyBytes: { quotas: { storedBytes: 4_000 }, times: 12, press: sendWithKey, probe: sendWithKey },
   messages: {
     times: 6,

@@ -195,6 +195,14 @@ const ROWS: Record<LimitName, Row> = {
     cases: { quota: { quotas: { storedBytes: 40_000 } }, share: { settings: { maxSnapshotBytes: 280_000 } } },
     routes: everyRoute(fill(/\d machineBytes/, { kind: 'store', length: 10_000 }, 8)),
   },
+  entityBytes: {
+    cases: { limit: { quotas: { storedBytes: 100e6, workMs: Infinity } } },
+    routes: everyRoute(fill(/entityBytes/, { kind: 'store', key: 'shared', length: 6e6 }, 2)),
+  },
+  commandBytes: {
+    cases: { limit: { quotas: { storedBytes: 100e6, workMs: Infinity } } },
+    routes: everyRoute(fill(/commandBytes/, { kind: 'store', length: 17e6 }, 0)),
+  },
   keyBytes: {
     cases: { quota: { quotas: { storedBytes: 8_000 } }, share: { settings: { maxSnapshotBytes: 70_000 } } },
     routes: {

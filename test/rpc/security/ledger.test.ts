@@ -98,10 +98,15 @@ class Tangle extends StateMachine {
   }
 }
 
-defineOperations(
-  Tangle,
-  '\nmachine Tangle\ncmd change(seed: number): void\ncmd put(index: number, text?: string): void\ncmd assign(index: number, text: string): void\n',
-);
+class TangledEntity extends Tangle {
+  static override readonly access = 'everybody';
+}
+
+for (const Class of [Tangle, TangledEntity])
+  defineOperations(
+    Class,
+    `\nmachine ${Class.name}\ncmd change(seed: number): void\ncmd put(index: number, text?: string): void\ncmd assign(index: number, text: string): void\n`,
+  );
 
 class Courier extends StateMachine {
   static override readonly access = 'everybody';
@@ -189,6 +194,18 @@ test('charges the same with the undo log, without it, and after a restore', () =
   expect(new Set(logs.map((log) => log.replica.stateHash())).size).toBe(1);
 });
 
+test('measures an entity before the commit as a run without the undo log does', () => {
+  const logs = [new UserLog(), new UserLog()] as const;
+  for (let seed = 1; seed <= 150; seed++) {
+    const [logged, copied] = logs.map((log) => {
+      abortsUndoLog = log === logs[1];
+      log.run(createUser('eve'), to('tangles', 'change', 'a', seed * 7_919));
+      return log.replica.quotas.getUsed('eve', 'storedBytes');
+    });
+    expect(logged, `seed ${seed}`).toBe(copied);
+  }
+});
+
 test.each([true, false])('refuses a long array without counting its holes, aborted: %s', (aborts) => {
   abortsUndoLog = aborts;
   const log = new UserLog();
@@ -250,6 +267,7 @@ class UserLog extends GroupLog {
     const replica = new Replica({ encode: encodeValue, decode: decodeValue });
     for (const Class of [Plain, Rows, Pile, Tangle]) replica.register(Class.name.toLowerCase(), new Class());
     replica.register('map', new ReplicatedMap());
+    replica.register('tangles', entities(TangledEntity));
     replica.register('couriers', entities(Courier));
     replica.register('hoards', entities(Hoard));
     super(undefined, undefined, replica);

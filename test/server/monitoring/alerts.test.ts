@@ -16,6 +16,7 @@ import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CronJobsClient } from '../../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { createAuthority } from '../../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../../packages/decoraft/src/rpc/security/keys.js';
+import { Arena } from '../../rpc/limits/arena.js';
 import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../../dashboard/support.js';
 import { BoxClient } from '../../state-machine/messages/generated/box.client.js';
@@ -50,7 +51,7 @@ class Recording {
   }
 
   async scrape(
-    { cluster, monitor }: MonitoredCluster,
+    { cluster, monitor }: Pick<MonitoredCluster, 'cluster' | 'monitor'>,
     count = SCRAPES,
     before?: () => Promise<unknown>,
   ): Promise<this> {
@@ -292,6 +293,14 @@ it('a state that grows fires a warning, then the alert of a full node', async (c
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftNearlyFull']);
   await grow(300_000);
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftFull', 'DecoraftNearlyFull']);
+});
+
+it('a user near its quota fires its alert', async (context) => {
+  const arena = await Arena.start({ quotas: { storedBytes: 100_000 } }, [...IDS]);
+  const { cluster } = arena;
+  await cluster.during((await arena.signIn('ada')).open().act({ kind: 'store', length: 90_000 }));
+  const recording = await new Recording().scrape({ cluster, monitor: (id) => cluster.assembled(id).monitor });
+  recording.expectAlerts(context, ['DecoraftUserNearQuota']);
 });
 
 it('a backup is old after 25 hours, even if its node no longer reports it', async (context) => {

@@ -1,3 +1,4 @@
+import type { GroupRecord } from '../../src/console/records.js';
 import type { DashboardRecord } from '../../src/dashboard/index.js';
 import { Badge, formatNumber } from '../components.js';
 import type { ViewProps } from '../connection.js';
@@ -9,7 +10,7 @@ import { listMessageProblems } from './messages.js';
 import { listPauseProblems } from './pauses.js';
 import { Placement } from './placement.js';
 
-/** The limit per dashboard, so that one cannot hide the others. */
+/** The limit per dashboard and for quotas, so that one cannot hide the others. */
 const MAX_PROBLEMS = 5;
 
 type Sources = Pick<ViewProps, 'dashboards' | 'node'>;
@@ -37,6 +38,13 @@ export function listProblems(dashboard: DashboardRecord, limit = Infinity): read
   return [...listed, { tone: 'warn', source, subject: '', message, link: toDashboardLink(dashboard) }];
 }
 
+function listQuotaProblems({ name, quotaWarnings }: GroupRecord): readonly Problem[] {
+  const more = quotaWarnings.length - MAX_PROBLEMS;
+  const messages = more > 0 ? [...quotaWarnings.slice(0, MAX_PROBLEMS), `and ${more} more`] : quotaWarnings;
+  const link = toLink('sessions', name);
+  return messages.map((message) => ({ tone: 'warn', source: 'Quotas', subject: name, message, link }));
+}
+
 function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): readonly Problem[] {
   const faults = node.groups.flatMap((group) => {
     const fault = findFault(group);
@@ -53,6 +61,7 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
     ...node.groups.flatMap(listFaultProblems),
     ...node.groups.flatMap(listMessageProblems),
     ...node.groups.flatMap(listPauseProblems),
+    ...node.groups.flatMap(listQuotaProblems),
     ...unchecked,
     ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS)),
   ].toSorted((left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'));
@@ -69,6 +78,7 @@ export function Health(sources: Sources) {
       node.groups.flatMap(listFaultProblems).length +
       node.groups.flatMap(listMessageProblems).length +
       node.groups.flatMap(listPauseProblems).length +
+      node.groups.flatMap(({ quotaWarnings }) => quotaWarnings).length +
       Number(Boolean(dashboards.error)),
   );
   return (

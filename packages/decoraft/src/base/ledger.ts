@@ -40,6 +40,10 @@ export const LIMITS = {
   storedBytes: { keptBy: 'group', setting: 'storedBytes' },
   /** Data in the heap: the fields of single machines, including the collections. */
   machineBytes: { keptBy: 'group', setting: 'storedBytes' },
+  /** The user's part of the fields of one entity. */
+  entityBytes: { keptBy: 'group' },
+  /** The data that one command adds, with its events and its result. */
+  commandBytes: { keptBy: 'group' },
   /** Idempotency keys with their results. The quota is half of the setting. */
   keyBytes: { keptBy: 'group', setting: 'storedBytes' },
   /** Pending messages, replies and dead letters. */

@@ -16,13 +16,17 @@ export interface Principal {
   readonly roles: readonly string[];
 }
 
-/** The quotas of what one group, or one part of a split group, keeps for a user. */
+/**
+ * The quotas of what one group, or one part of a split group, keeps for a user. The defaults of `entities`,
+ * `storedBytes` and `timers` grow with the free room of the group. A value that you set stays fixed.
+ */
 export interface StoredQuotas {
   /** Entities that the user has created. */
   readonly entities: number;
   /**
-   * The estimated size, in bytes, that the user has added to entities, runs and tables. It may add as much again
-   * to the fields of single machines, and keep half as much in idempotency keys.
+   * The estimated size, in bytes, that the user has added to entities, runs and tables. If you set it, the user may add
+   * as much again to the fields of single machines, and keep half as much in idempotency keys. Otherwise those two
+   * follow the heap.
    */
   readonly storedBytes: number;
   /** Pending and failed timers; one more for each KiB of arguments. */
@@ -37,6 +41,13 @@ export interface UserRoom {
   readonly diskBytes?: number;
 }
 
+export interface LoggedQuotas extends StoredQuotas, UserRoom {
+  /** The quota for data in the heap, if it differs from `storedBytes`. */
+  readonly machineBytes?: number;
+}
+
+export const getMachineQuota = (quotas: LoggedQuotas): number => quotas.machineBytes ?? quotas.storedBytes;
+
 /** The origin of a timer, message or run: see `state-machine/replica/timers/attribution.ts`. */
 export interface Attribution {
   /** The ID that acts, if it is not the ID that pays. A reserved ID acts without roles. */
@@ -50,7 +61,7 @@ export interface Attribution {
 /** A principal in the log, or in the replicated state. Its ID and roles select the quotas that pay. */
 export interface LoggedPrincipal extends Principal, Attribution {
   /** The quotas that the leader had for it; absent if it had none. */
-  readonly quotas?: StoredQuotas & UserRoom;
+  readonly quotas?: LoggedQuotas;
 }
 
 /** Returns the ID of a user; `undefined` for a principal without quotas. */

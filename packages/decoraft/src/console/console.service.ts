@@ -54,6 +54,7 @@ export interface ConsoleGroup {
   readonly pendingUpgrades: readonly PendingUpgrade[];
   readonly awaitedCall: UndecidedCall | undefined;
   readonly faultyMethods: readonly string[];
+  readonly quotaWarnings: readonly { readonly message: string }[];
   readonly backup: { readonly url: string; readState(): Promise<BackupState> } | undefined;
   readonly failure: DecoraftError | undefined;
   readonly outOfService: DecoraftError | undefined;
@@ -337,6 +338,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     messages: group.replica.messages.status,
     pausedMachines: group.replica.pauses.names,
     faultyMethods: group.faultyMethods,
+    quotaWarnings: group.quotaWarnings.map(({ message }) => message),
     undecidedIndex: group.awaitedCall?.position.index,
   };
 }

@@ -37,6 +37,8 @@ export interface GroupRecord {
   readonly pausedMachines: readonly string[];
   /** The methods that have recently run out of time, memory or stack. */
   readonly faultyMethods: readonly string[];
+  /** Describes the users at or near a limit, the refused ones first. */
+  readonly quotaWarnings: readonly string[];
   /** The entry whose call waits for a decision. */
   readonly undecidedIndex: number | undefined;
 }

@@ -786,16 +786,19 @@ function readTexts(reader: ByteReader): readonly string[] {
 
 const HAS_QUOTAS = 1;
 const HAS_ATTRIBUTION = 2;
+const HAS_MACHINE_QUOTA = 4;
 
 export function writePrincipal(writer: ByteWriter, principal: LoggedPrincipal): ByteWriter {
   const { actor = '', followsSharedTimer = false, id, owner = '', quotas, roles } = principal;
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);
   const isAttributed = hasAttribution(principal);
-  writer.u8((quotas ? HAS_QUOTAS : 0) | (isAttributed ? HAS_ATTRIBUTION : 0));
+  const quotaFlags = HAS_QUOTAS | (quotas?.machineBytes === undefined ? 0 : HAS_MACHINE_QUOTA);
+  writer.u8((quotas ? quotaFlags : 0) | (isAttributed ? HAS_ATTRIBUTION : 0));
   if (quotas) {
     const { diskBytes = Infinity, entities, heapBytes = Infinity, messages, storedBytes, timers } = quotas;
     writer.f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(heapBytes).f64(diskBytes);
+    if (quotas.machineBytes !== undefined) writer.f64(quotas.machineBytes);
   }
   return isAttributed ? writer.text(actor).text(owner).u8(Number(followsSharedTimer)) : writer;
 }
@@ -804,7 +807,7 @@ export function readPrincipal(reader: ByteReader): LoggedPrincipal {
   const id = reader.text();
   const roles = readMany(reader, () => reader.text());
   const flags = reader.u8();
-  const payer = flags & HAS_QUOTAS ? { id, roles, quotas: readQuotas(reader) } : { id, roles };
+  const payer = flags & HAS_QUOTAS ? { id, roles, quotas: readQuotas(reader, flags) } : { id, roles };
   if (!(flags & HAS_ATTRIBUTION)) return payer;
   return withAttribution(payer, {
     actor: reader.text(),
@@ -813,8 +816,8 @@ export function readPrincipal(reader: ByteReader): LoggedPrincipal {
   });
 }
 
-function readQuotas(reader: ByteReader): NonNullable<LoggedPrincipal['quotas']> {
-  return {
+function readQuotas(reader: ByteReader, flags: number): NonNullable<LoggedPrincipal['quotas']> {
+  const quotas = {
     entities: reader.f64(),
     storedBytes: reader.f64(),
     timers: reader.f64(),
@@ -822,4 +825,5 @@ function readQuotas(reader: ByteReader): NonNullable<LoggedPrincipal['quotas']> 
     heapBytes: reader.f64(),
     diskBytes: reader.f64(),
   };
+  return flags & HAS_MACHINE_QUOTA ? Object.assign(quotas, { machineBytes: reader.f64() }) : quotas;
 }

@@ -47,7 +47,13 @@ export {
 } from './limits.js';
 export { memoryNetwork, type MemoryNetwork } from './memory-transport.js';
 export { openChannel } from './open-channel.js';
-export { type AcceptedWork, type Account, withoutReserve } from './security/quotas.js';
+export {
+  type AcceptedWork,
+  type Account,
+  type AccountQuotas,
+  DEFAULT_QUOTAS,
+  withoutReserve,
+} from './security/quotas.js';
 export {
   type BidirectionalStreamMethod,
   type CallContext,

@@ -174,9 +174,9 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a refused command keeps its index entries',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/transaction/commit.ts',
-    find: 'change.hasFinalFields = true;',
+    find: 'checkCharges(changes);',
     replace:
-      'change.hasFinalFields = true; if (record) record.stored.entity.header.entries = record.entries;',
+      'if (first.record) first.record.stored.entity.header.entries = first.record.entries; checkCharges(changes);',
   },
   {
     name: 'indexes: a live page fails while its index is built',

@@ -12,8 +12,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a receiver keeps the fields of a failed transaction',
     test: CALLS,
     file: `${MACHINE}/transaction/commit.ts`,
-    find: 'record } of instances) {',
-    replace: 'record } of instances.slice(0, 1)) {',
+    find: 'hasFinalFields } of instances)',
+    replace: 'hasFinalFields } of instances.slice(0, 1))',
   },
   {
     name: 'nested calls: a caught failure commits',

@@ -2,6 +2,8 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 export * from './download.operations.js';
 export * from './echo.operations.js';
+export * from './pad.operations.js';
 export * from './pool.operations.js';
 export * from './relay.operations.js';
+export * from './sheet.operations.js';
 export * from './sink.operations.js';

@@ -39,7 +39,7 @@ type GroupFaults = { undecided: UndecidedCall | undefined; failed: ReportedCall[
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
   problems: string[]; messages: { failed: number; waiting: number }; pausedMachines: string[];
-  faultyMethods: string[]; undecidedIndex: number | undefined }
+  faultyMethods: string[]; quotaWarnings: string[]; undecidedIndex: number | undefined }
 type MemberProgress = { id: string; address: string; role: MemberRole; appliedIndex: number | undefined }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }

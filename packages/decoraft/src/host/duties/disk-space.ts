@@ -43,6 +43,11 @@ export class Volume {
     return this.space?.freeBytes ?? Infinity;
   }
 
+  /** The most that the states can grow. Each byte takes free space, and needs as much again for its copy. */
+  get roomBytes(): number {
+    return Math.max(0, this.freeBytes - this.neededBytes) / 2;
+  }
+
   get isFull(): boolean {
     return this.freeBytes < this.neededBytes;
   }

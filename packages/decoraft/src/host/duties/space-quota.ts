@@ -2,7 +2,7 @@
  * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
  * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
  *
- * Users are stopped earlier, by their ledgers. This file only tells those how much room users have together.
+ * Users are stopped earlier, by their ledgers. This file only tells those how much room there is.
  */
 import {
   ByteReader,
@@ -120,6 +120,10 @@ export interface SpaceQuotaOptions {
   readonly settings: HostSettings;
   readonly ports: HostPorts;
   readonly diskSpace: DiskSpace;
+  /** One member for each running group of this node. They all share its heap. */
+  readonly runningGroups: Set<object>;
+  /** False for a log without files, whose rows are in the heap. */
+  readonly hasRowsOnDisk: () => boolean;
 }
 
 /** The space of one node in one group and, on the leader, that of the other members. */
@@ -151,7 +155,12 @@ export class SpaceQuota implements Duty {
     return full.map(({ description }) => ({ what: 'space for more data', details: description }));
   }
 
+  stopped(): void {
+    this.#options.runningGroups.delete(this);
+  }
+
   maintain(node: RaftNode): void {
+    this.#options.runningGroups.add(this);
     this.#sample(node);
     if (node.isLeader) this.#retryWaitingForRoom(node);
     const full = this.#findFull();
@@ -210,16 +219,21 @@ export class SpaceQuota implements Duty {
     this.#options.diskSpace.sample(node.snapshots.gauge);
     for (const each of this.#resources)
       each.sample(each.resource === 'snapshot' ? node.snapshots.gauge : this.#options.ports[each.resource]);
-    this.#updateUserRoom(node);
+    this.#updateUserSpace(node);
   }
 
   leadershipChanged(node: RaftNode): void {
-    this.#updateUserRoom(node);
+    this.#updateUserSpace(node);
   }
 
-  #updateUserRoom({ proposer, replica: { quotas } }: RaftNode): void {
+  #updateUserSpace({ proposer, replica: { quotas } }: RaftNode): void {
+    const { diskSpace, hasRowsOnDisk, ports, runningGroups } = this.#options;
+    const groupCount = Math.max(1, runningGroups.size);
+    // The other half of the volume's room remains for backends.
+    const volumeBytes = diskSpace.volume.roomBytes / 2;
+    let freeDiskBytes = volumeBytes / groupCount;
     let heapBytes = Infinity;
-    let diskBytes = Infinity;
+    let diskBytes = quotas.getTotal('storedBytes') + volumeBytes;
     for (const { isNearlyFull, quotaBytes, resource, usedBytes } of this.#resources) {
       // Backends and other groups fill the node too. From the warning on, users get half of the rest.
       const restBytes = isNearlyFull ? Math.max(0, quotaBytes - usedBytes) / 2 : Infinity;
@@ -228,13 +242,24 @@ export class SpaceQuota implements Duty {
       // Single machines take space on disk too.
       heapBytes = Math.min(heapBytes, dataBytes / 2, quotas.getTotal('machineBytes') + restBytes);
       if (isInMemory) continue;
+      freeDiskBytes = Math.min(freeDiskBytes, WARNING_FRACTION * dataBytes - usedBytes);
       diskBytes = Math.min(
         diskBytes,
         WARNING_FRACTION * dataBytes,
         quotas.getTotal('storedBytes') + restBytes,
       );
     }
-    proposer.userRoom = { heapBytes: Math.floor(heapBytes), diskBytes: Math.floor(diskBytes) };
+    // `maxHeapFraction: 1` turns off the gauge of the heap, but does not enlarge it.
+    const ownHeapBytes = Math.min(heapBytes, ports.heap.limitBytes / 2) / groupCount;
+    const freeHeapBytes = ownHeapBytes - quotas.getTotal('machineBytes');
+    if (!hasRowsOnDisk())
+      freeDiskBytes = Math.min(freeDiskBytes, freeHeapBytes - quotas.getTotal('storedBytes'));
+    proposer.userSpace = {
+      heapBytes: Math.floor(heapBytes),
+      diskBytes: Math.floor(diskBytes),
+      freeHeapBytes,
+      freeDiskBytes,
+    };
   }
 
   /**
@@ -245,7 +270,7 @@ export class SpaceQuota implements Duty {
     const nowMs = this.#options.ports.clock.monotonicMs();
     if (nowMs < this.#nextRetryMs) return;
     this.#nextRetryMs = nowMs + RETRY_MS;
-    const ids = replica.quotas.listWaitingForRoom(proposer.userRoom).toSorted((left, right) => left - right);
+    const ids = replica.quotas.listWaitingForRoom(proposer.userSpace).toSorted((left, right) => left - right);
     if (ids.length === 0) return;
     const selection = { state: 'waiting', from: ids[0]!, to: ids.at(-1)! } as const;
     // The next search repeats an entry that fails.

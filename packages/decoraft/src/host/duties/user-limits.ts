@@ -2,7 +2,7 @@
  * Connects the accounts of users on a leader to its group. {@link SessionQuotas} admits their requests to the
  * log, and {@link UserWork} charges and paces the work that follows from them.
  */
-import { type Clock, NO_BYTES, type Principal, type Timer } from '../../base/index.js';
+import { type Clock, getDetail, NO_BYTES, type Principal, type Timer } from '../../base/index.js';
 import {
   countCallBytes,
   encodeProposal,
@@ -26,6 +26,7 @@ import {
   type UserRuns,
 } from '../../state-machine/index.js';
 import { assertOwnSession } from '../common/access.js';
+import { toLoggedQuotas } from '../common/user-space.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
 
@@ -43,6 +44,9 @@ const ITEM_BYTES = 256;
  * A user above `keptBytes` at two checks in a row loses sessions. Clients acknowledge events every second.
  */
 const CHECK_MS = 5_000;
+
+/** Operators see these refusals. After the others, a retry succeeds within moments. */
+const LASTING_QUOTAS = ['loggedBytes', 'sessions', 'subscriptions'] as const;
 
 export interface UserProposal {
   /** The leader. */
@@ -107,6 +111,10 @@ export class SessionQuotas {
         account.spend(ENTRY_WORK_MS + countCallBytes(getCalls(admitted)) * BYTE_WORK_MS);
         return applying;
       });
+    } catch (thrown) {
+      const quota = LASTING_QUOTAS.find((name) => name === getDetail(thrown, 'quota'));
+      if (quota) node.replica.quotas.warnings.noteRefusal(account.id, quota, node.logClock.now());
+      throw thrown;
     } finally {
       account.release('commands', count);
     }
@@ -123,7 +131,7 @@ export class SessionQuotas {
       const held = own.length + replica.sessions.countHeld(account.id);
       return this.#hold(request, 'sessions', { amount: 1, held }, () => {
         account.spend(SESSION_WORK_MS);
-        chargeSessionInDebt(replica, account);
+        chargeSessionInDebt(node, account);
         return append({ ...proposal, timeoutMs });
       });
     }
@@ -199,9 +207,10 @@ export class SessionQuotas {
  * The end of each session may add data to single machines, and no quota refuses that. A user far above a
  * quota still needs a session to delete data, so it gets new ones slowly.
  */
-function chargeSessionInDebt(replica: Replica, account: Account): void {
+function chargeSessionInDebt({ proposer, replica }: RaftNode, account: Account): void {
   const { id, quotas } = account;
-  const debt = replica.quotas.findSessionDebt({ cause: 'client', principal: { id, roles: [], quotas } });
+  const principal = { id, roles: [], quotas: toLoggedQuotas(quotas, proposer.userSpace) };
+  const debt = replica.quotas.findSessionDebt({ cause: 'client', principal });
   if (debt && quotas.loggedBytes < Infinity) account.countLogged(quotas.loggedBytes / SESSIONS_IN_DEBT);
 }
 

@@ -1,4 +1,4 @@
-import { getErrorMessage, type Logger, type StoredQuotas, type UserRoom } from '../../base/index.js';
+import { getErrorMessage, type Logger } from '../../base/index.js';
 import {
   encodeMembershipUpdate,
   encodeProposal,
@@ -10,6 +10,7 @@ import type { Raft, SingleChange } from '../../raft/index.js';
 import type { AcceptedWork, Caller } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createClosedError, createNotLeaderError, toProposalError } from '../common/errors.js';
+import { toLoggedQuotas, UNMEASURED_SPACE } from '../common/user-space.js';
 import type { LogClock } from '../common/log-clock.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
@@ -37,8 +38,8 @@ interface ProposerOptions {
 
 /** Appends the entries of a leader, and waits until they have been applied here. */
 export class Proposer {
-  /** Logged with the quotas of each user. `SpaceQuota` keeps it up to date. */
-  userRoom: UserRoom = {};
+  /** Decides about the logged quotas of each user. `SpaceQuota` keeps it up to date. */
+  userSpace = UNMEASURED_SPACE;
   readonly #options: ProposerOptions;
 
   constructor(options: ProposerOptions) {
@@ -63,7 +64,7 @@ export class Proposer {
       ? {
           id: caller.principal.id,
           roles: caller.principal.roles,
-          quotas: this.#addRoom(caller.account.quotas),
+          quotas: toLoggedQuotas(caller.account.quotas, this.userSpace),
         }
       : caller?.principal;
     const { logClock, node, ports, verification } = this.#options;
@@ -141,10 +142,5 @@ export class Proposer {
       return;
     }
     throw createNotLeaderError(node);
-  }
-
-  #addRoom({ entities, messages, storedBytes, timers }: StoredQuotas): StoredQuotas & UserRoom {
-    const { diskBytes = Infinity, heapBytes = Infinity } = this.userRoom;
-    return { entities, messages, storedBytes, timers, heapBytes, diskBytes };
   }
 }

@@ -9,9 +9,7 @@ import {
 } from '../../protocol/index.js';
 import { type Account, encodeValue, type Method, type Service } from '../../rpc/index.js';
 import { listMembers } from '../common/members.js';
-import type { HostSettings } from '../common/settings.js';
 import type { Duties } from '../duties/duty.js';
-import type { DiskSpace } from '../duties/disk-space.js';
 import { DiskStatus } from '../duties/disk-status.js';
 import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
@@ -19,7 +17,7 @@ import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
 import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
-import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
+import { SpaceQuota, type SpaceQuotaOptions, type SpaceUsage } from '../duties/space-quota.js';
 import { unloadOldReleases } from '../duties/unloading.js';
 import { SwitchWait } from '../duties/switch-wait.js';
 import { SessionQuotas, UserWork } from '../duties/user-limits.js';
@@ -48,13 +46,10 @@ import { SessionSequencer } from './session-sequencer.js';
 import { SplitService } from './split-service.js';
 import { ViewerBalance } from './viewer-balance.js';
 
-export interface GroupServiceOptions {
+export interface GroupServiceOptions extends Omit<SpaceQuotaOptions, 'ports'> {
   readonly host: GroupHost;
   /** Receives the duties that every group has. */
   readonly duties: Duties;
-  readonly service: number;
-  readonly settings: HostSettings;
-  readonly diskSpace: DiskSpace;
   /** This server's limit: see `RpcLimits`. */
   readonly maxMessageBytes: number;
   /** Returns `undefined` for a principal without quotas. Must not throw. */

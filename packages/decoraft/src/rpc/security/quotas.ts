@@ -76,6 +76,7 @@ export type QuotasOption =
   | Partial<Quotas>
   | ((principal: Principal) => Partial<Quotas> | 'unlimited' | undefined);
 
+/** For `entities`, `storedBytes` and `timers`, these are the lowest defaults: they grow with the free room. */
 export const DEFAULT_QUOTAS: Quotas = {
   connections: 64,
   argumentBytes: 64 << 10,
@@ -90,6 +91,20 @@ export const DEFAULT_QUOTAS: Quotas = {
   storedBytes: 8 << 20,
   timers: 1_000,
   messages: 1_000,
+};
+
+/** The quotas of an account. Each group has its own defaults for those that are missing. */
+export type AccountQuotas = Omit<Quotas, GrowingQuota> & {
+  readonly [Name in GrowingQuota]: number | undefined;
+};
+
+type GrowingQuota = 'entities' | 'storedBytes' | 'timers';
+
+const ACCOUNT_DEFAULTS: AccountQuotas = {
+  ...DEFAULT_QUOTAS,
+  entities: undefined,
+  storedBytes: undefined,
+  timers: undefined,
 };
 
 /** Commands and other proposals of one user that are not applied yet. Its client retries further ones. */
@@ -163,13 +178,13 @@ class WorkDebt {
     return Math.max(this.#paidMs, this.#excusedAtMs + EXCUSE_PERIOD_MS);
   }
 
-  add(workMs: number, quotas: Quotas, nowMs: number): void {
+  add(workMs: number, quotas: AccountQuotas, nowMs: number): void {
     const countedMs = Math.min(workMs, MAX_WORK_MS);
     // The work has happened before now, and that time has paid for a part of it.
     this.#paidMs = Math.max(this.#paidMs, nowMs - countedMs) + (countedMs * 1_000) / quotas.workMs;
   }
 
-  addMeasured(workMs: number, quotas: Quotas, nowMs: number): void {
+  addMeasured(workMs: number, quotas: AccountQuotas, nowMs: number): void {
     if (workMs > EXCUSED_WORK_MS && nowMs >= this.#excusedAtMs + EXCUSE_PERIOD_MS) this.#excusedAtMs = nowMs;
     const isExcused = nowMs < this.#excusedAtMs + EXCUSE_MS;
     this.add(isExcused ? Math.min(workMs, EXCUSED_WORK_MS) : workMs, quotas, nowMs);
@@ -195,7 +210,7 @@ export class Account {
   readonly id: string;
   /** For all lines that the user can cause. */
   readonly logger: ThrottledLogger;
-  quotas = DEFAULT_QUOTAS;
+  quotas = ACCOUNT_DEFAULTS;
   readonly #clock: Clock;
   readonly #scope: AccountScope;
   readonly #held = new Map<Resource, number>();
@@ -386,7 +401,7 @@ export class Account {
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
   readonly #scope: AccountScope;
-  readonly #getQuotas: (principal: Principal) => Quotas | 'unlimited';
+  readonly #getQuotas: (principal: Principal) => AccountQuotas | 'unlimited';
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger, scheduler: WorkScheduler) {
@@ -418,14 +433,14 @@ export class Accounts {
     for (const [id, account] of this.#accounts) if (account.isIdle) this.#accounts.delete(id);
   }
 
-  #callOption(option: Extract<QuotasOption, Function>, principal: Principal): Quotas | 'unlimited' {
+  #callOption(option: Extract<QuotasOption, Function>, principal: Principal): AccountQuotas | 'unlimited' {
     try {
       const given = assertSynchronous(option({ id: getAccountHolder(principal.id), roles: principal.roles }));
       if (given === undefined && isBackend(principal)) return 'unlimited';
       return given === 'unlimited' ? given : resolveQuotas(given);
     } catch (thrown) {
       this.#scope.logger.log('error', `quotas() failed, so the defaults apply: ${getErrorMessage(thrown)}`);
-      return isBackend(principal) ? 'unlimited' : DEFAULT_QUOTAS;
+      return isBackend(principal) ? 'unlimited' : ACCOUNT_DEFAULTS;
     }
   }
 }
@@ -452,6 +467,8 @@ const QUOTAS = is.numbers(
   ),
 );
 
-function resolveQuotas(given: unknown = {}): Quotas {
-  return parseOptions('quotas', QUOTAS, given);
+function resolveQuotas(given: unknown = {}): AccountQuotas {
+  const quotas = parseOptions('quotas', QUOTAS, given);
+  const { entities, storedBytes, timers } = given as Partial<Quotas>;
+  return { ...quotas, entities, storedBytes, timers };
 }

@@ -67,6 +67,7 @@ const LARGE_MACHINE =
   'a machine has more than 32 MB in the heap, which every snapshot and restart must process; keep data that grows in a table()';
 
 const volumeByServer = new WeakMap<object, Volume>();
+const runningGroupsByServer = new WeakMap<object, Set<object>>();
 
 interface GroupOptions extends RaftServiceOptions {
   readonly group: string;
@@ -165,9 +166,13 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const queryRouter: QueryRouter = new QueryRouter(lifecycle, server);
   const volume = getVolume(options);
   const diskSpace = new DiskSpace(volume, () => lifecycle.log?.measureSpace?.(), ports);
+  const runningGroups = runningGroupsByServer.get(server) ?? new Set();
+  runningGroupsByServer.set(server, runningGroups);
   const rpc = new GroupService({
     ...common,
     diskSpace,
+    runningGroups,
+    hasRowsOnDisk: () => lifecycle.log?.loadRowEngine !== undefined,
     host: lifecycle,
     maxMessageBytes,
     isRevoked: (principal) => server.isRevoked(principal),

@@ -13,7 +13,7 @@ import {
   type Volume,
 } from '../../host/index.js';
 import type { BackupState, GroupMember, UndecidedCall } from '../../protocol/index.js';
-import type { Replica } from '../../state-machine/index.js';
+import type { QuotaWarning, Replica } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
 import type { GroupLifecycle, GroupPhase } from './group-lifecycle.js';
 
@@ -133,6 +133,17 @@ export class GroupStatus {
     const sinceMs = this.ports.clock.now() - RECENT_FAULT_MS;
     const recent = this.node?.containment.faults.latest.filter(({ timeMs }) => timeMs > sinceMs) ?? [];
     return [...new Set(recent.map(({ method }) => method))];
+  }
+
+  /** The users at or near a limit. */
+  get quotaWarnings(): readonly QuotaWarning[] {
+    const node = this.servingNode;
+    try {
+      return node ? this.replica.quotas.warnings.list(node.logClock.now()) : [];
+    } catch {
+      // Monitoring must continue after the disk has failed.
+      return [];
+    }
   }
 
   get isDiskFull(): boolean {

@@ -15,5 +15,6 @@ export function findLeaderProblems(group: GroupStatus): readonly string[] {
       .listWithPausedRuns()
       .map((name) => `${name} has paused runs; run \`decoraft runs list ${name} --state paused\``),
     ...(failed + waiting > 0 ? [messages] : []),
+    ...group.quotaWarnings.slice(0, 1).map(({ message }) => message),
   ];
 }

@@ -39,12 +39,16 @@ const VALUES_PER_STEP = 4_096;
 /** A Set has at most 2^24 elements. */
 const OBJECTS_PER_SET = 2 ** 22;
 
+/** Returns an object, or a shallow copy with the content that it is about to have. */
+export type Preview = (object: object) => object;
+
 /** Weighs all that an object reaches. The state must not change between the steps. */
-export function* weighInSteps(state: object): Generator<undefined, Weight> {
+export function* weighInSteps(state: object, preview?: Preview): Generator<undefined, Weight> {
   const sets = [new Set<object>().add(state)];
   const weight = { bytes: 0, values: 0, holeBytes: 0 };
   for (const objects of sets) {
-    for (const object of objects) {
+    for (const original of objects) {
+      const object = preview ? preview(original) : original;
       const valuesBefore = weight.values;
       weight.bytes += weighObject(object);
       for (const part of getParts(object)) {
@@ -65,15 +69,15 @@ function addOnce(sets: Set<object>[], object: object): void {
   if (sets.at(-1)!.add(object).size === OBJECTS_PER_SET) sets.push(new Set());
 }
 
-function weighAtOnce(state: object): Weight {
-  const steps = weighInSteps(state);
+function weighAtOnce(state: object, preview?: Preview): Weight {
+  const steps = weighInSteps(state, preview);
   let step = steps.next();
   while (!step.done) step = steps.next();
   return step.value;
 }
 
 /** Returns the bytes that a quota counts. */
-export const weighState = (state: object): number => weighAtOnce(state).bytes;
+export const weighState = (state: object, preview?: Preview): number => weighAtOnce(state, preview).bytes;
 
 /** Returns the bytes that a cache counts. */
 export function weighCached(value: unknown): number {

@@ -147,6 +147,11 @@ export class UndoLog implements Owner {
     this.#undo.push(undo);
   }
 
+  /** Returns an object of the state with the content that {@link commit} will leave. Changes nothing. */
+  preview(object: object): object {
+    return this.#deferred.length === 0 ? object : (this.#findPath(object)?.preview() ?? object);
+  }
+
   onCommit(change: () => void): void {
     this.#deferred.push(change);
   }
@@ -295,13 +300,13 @@ export class UndoLog implements Owner {
     this.#noteFieldWrites(names);
     this.#intake.finish();
     if (this.#intake.fault !== undefined) this.abort();
+    this.#machine.footprint?.grow(this.#intake.bytes);
   }
 
   /** Applies the deletions, which cannot be undone. */
   commit(): void {
     this.#hasEnded = true;
     for (const change of this.#deferred) change();
-    this.#machine.footprint?.grow(this.#intake.bytes);
   }
 
   #noteFieldWrites(names: readonly string[]): void {
@@ -357,6 +362,11 @@ abstract class Handler<Target extends object> implements ProxyHandler<Target>, T
     this.key = undefined;
     this.hash = undefined;
     this.id = undefined;
+  }
+
+  /** Returns the target, or a shallow copy with the changes that wait for the commit. */
+  preview(): object {
+    return this.target;
   }
 
   set(_target: Target, _key: string | symbol, _value: unknown, _receiver: unknown): boolean {
@@ -475,6 +485,12 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     this.log.noteWrite(this, key, REMOVED);
     (this.#deleted ??= new Set()).add(key);
     return true;
+  }
+
+  override preview(): object {
+    const deleted = this.#deleted;
+    if (!deleted) return this.target;
+    return Object.fromEntries(Object.entries(this.target).filter(([key]) => !deleted.has(key)));
   }
 
   protected save(key: string | symbol): void {
@@ -727,6 +743,14 @@ class CollectionHandler extends Handler<Collection> {
     for (const [key, value] of this.#added ?? []) yield toItem(key, target instanceof Map ? value : key);
   }
 
+  override preview(): Collection {
+    const { target } = this;
+    if (!this.#isChanged) return target;
+    const copy = target instanceof Map ? new Map(target) : new Set(target);
+    this.#applyChanges(copy);
+    return copy;
+  }
+
   #isKept(key: unknown): boolean {
     return !this.#isCleared && this.target.has(key) && !this.#deleted?.has(key);
   }
@@ -734,12 +758,13 @@ class CollectionHandler extends Handler<Collection> {
   #markChanged(): void {
     if (this.#isChanged) return;
     this.#isChanged = true;
-    const { log, target } = this;
-    log.onCommit(() => {
-      if (this.#isCleared) target.clear();
-      for (const key of this.#deleted ?? []) target.delete(key);
-      for (const [key, value] of this.#added ?? []) insert(target, key, value);
-    });
+    this.log.onCommit(() => this.#applyChanges(this.target));
+  }
+
+  #applyChanges(target: Collection): void {
+    if (this.#isCleared) target.clear();
+    for (const key of this.#deleted ?? []) target.delete(key);
+    for (const [key, value] of this.#added ?? []) insert(target, key, value);
   }
 }
 

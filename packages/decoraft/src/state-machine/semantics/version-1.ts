@@ -153,6 +153,8 @@ export const VERSION_1 = {
       /** The most encoded arguments of a short message, including the key of its receiver. */
       shortBytes: 256,
     },
+    /** The limit of one command and of one entity: this part of the quota `machineBytes`, or the minimum. */
+    pieces: { minBytes: 8 * MIB, quotaFraction: 1 / 16 },
     /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
     callBytes: 2 * KIB,
     /**

@@ -29,9 +29,11 @@ class Totals {
   messageBytes = 0;
   messageWeight = 0;
   timerWeight = 0;
-  /** Only counts the entities whose charges are exact: see `MeteredCommand`. */
   storedBytes = 0;
   entities = 0;
+  machineBytes = 0;
+  /** Includes the events without subscribers. */
+  eventBytes = 0;
 }
 
 /** The changes of one run of a command. Only the fields are in place before the commit. */
@@ -142,6 +144,7 @@ export class InstanceChange implements Running, NotifyingCommand {
     const ordinal = position.ordinals.next + changes.eventCount + (isCounted ? 0 : changes.events.length);
     if (isCounted) {
       changes.eventCount += 1;
+      changes.totals.eventBytes += encodedParameters.length + (encoded?.length ?? 0);
       changes.eventDigest ??= new Digest();
       changes.eventDigest
         .addWord(id)

@@ -5,6 +5,7 @@ import { findRealm, runInContext } from '../realm/realm.js';
 import { createFixedSources } from '../realm/sources.js';
 import { isHook } from '../replica/common/delivery.js';
 import type { NewEvent } from '../replica/events/event-sink.js';
+import { assertCommandFits } from '../replica/execution/pieces.js';
 import type { Changes, InstanceChange } from './changes.js';
 import { commitRecord } from './records.js';
 
@@ -33,25 +34,34 @@ export function assertRoomForEvents(
     if (sink.isActive) sink.assertRoom(source, invocation.method.name, events, cause !== 'client');
 }
 
-/**
- * Does all that can still fail, and makes the fields final. Must run in the realm of the first instance.
- *
- * An exact charge needs the final fields, and may still refuse them. Such entities come first, because they have kept
- * their encoded states, from which they can wake again.
- */
+/** Does all that can still fail, and makes the fields final. Must run in the realm of the first instance. */
 export function prepare(changes: Changes): void {
   const { first, instances } = changes;
   for (const change of instances) {
     if (change === first) prepareFields(change);
     else prepareInOwnRealm(change);
   }
-  for (const change of instances) if (change.record?.charge?.isExact) finishFields(change);
+  checkCharges(changes);
   changes.rows.assertUnique();
-  for (const change of instances) if (!change.hasFinalFields) finishFields(change);
+  for (const change of instances) finishFields(change);
 }
 
-function prepareFields({ fields, invocation, meter, tables }: InstanceChange): void {
-  if (!fields.log?.isAborted) meter?.verify(tables?.addedBytes ?? 0, fields.log);
+/** Checks that the user has room for the changes of all entities, and for the command as a whole. */
+function checkCharges({ instances, obstacles, result, totals }: Changes): void {
+  for (const { fields, isDestroyed, record } of instances)
+    if (!isDestroyed) record?.charge?.verify(record.entries, totals, fields.log);
+  if (!obstacles.position.principal?.quotas) return;
+  const addedBytes = Math.max(0, totals.storedBytes) + Math.max(0, totals.machineBytes);
+  assertCommandFits(obstacles, addedBytes + totals.eventBytes + result.length);
+}
+
+function prepareFields({ changes: { totals }, fields, invocation, meter, tables }: InstanceChange): void {
+  if (meter && !fields.log?.isAborted) {
+    const rowBytes = tables?.addedBytes ?? 0;
+    totals.machineBytes += meter.verify(rowBytes, fields.log);
+    // The deleted rows may belong to other users.
+    totals.storedBytes += Math.max(0, rowBytes);
+  }
   fields.prepare(invocation.method.name);
 }
 
@@ -64,21 +74,17 @@ function prepareInOwnRealm(change: InstanceChange): void {
 }
 
 function finishFields(change: InstanceChange): void {
-  const { changes, fields, group, isDestroyed, record } = change;
+  const { fields, group, record } = change;
   rethrowFault();
   fields.commit();
   change.hasFinalFields = true;
   // The store adds all new fields to the digest.
   if (!record?.hasNewFields) fields.addChangesTo(group.calls.digest.running);
-  if (!isDestroyed) record?.charge?.verify(record.entries, changes.totals);
 }
 
 /** Restores the fields of all instances. Nothing else has been stored. */
 export function rollBack({ instances }: Changes): void {
-  for (const { fields, hasFinalFields, record } of instances) {
-    if (!hasFinalFields) fields.rollBack();
-    else if (record?.charge?.isExact) record.stored.entity.machine = undefined;
-  }
+  for (const { fields, hasFinalFields } of instances) if (!hasFinalFields) fields.rollBack();
 }
 
 /** Stores all changes. Runs no code of the user and checks nothing, so it cannot end halfway. */

@@ -20,8 +20,6 @@ export interface RecordChange {
   /** The caller, if its end must call `sessionEnded()` from now on. */
   readonly newSession: SessionId | undefined;
   readonly charge: MeteredCommand | undefined;
-  /** `undefined` for a new entity. */
-  readonly entriesBefore: Entries | undefined;
   /** The entries that the rows of the transaction show. */
   entries: Entries;
 }
@@ -37,7 +35,7 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
   const addsSession = session !== undefined && !header.sessions.includes(session);
   const argumentBytes = invocation.args.length;
   const { quotas } = group;
-  const entries = exists ? store.indexer.selectActive(header.entries) : header.entries;
+  const entriesBefore = exists ? store.indexer.selectActive(header.entries) : undefined;
   return {
     stored,
     hasNewFields: !exists || header.version !== version,
@@ -47,6 +45,7 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
       new MeteredCommand({
         quotas,
         entity,
+        entriesBefore,
         tables,
         version: store.behaviour,
         position,
@@ -54,7 +53,6 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
         argumentBytes,
         addsSession,
       }),
-    entriesBefore: exists ? entries : undefined,
     entries: header.entries,
   };
 }
@@ -76,7 +74,7 @@ export function commitRecord(change: InstanceChange, record: RecordChange): void
   group.live.find(machine.id)?.invalidateEntity(entity.key, hasKnownWrites ? fields.log : undefined);
   if (isDestroyed) return store.destroy(entity);
   header.entries = record.entries;
-  header.meter = record.charge?.meter;
+  header.meter = record.charge?.commit();
   header.owner = newOwner ?? header.owner;
   if (record.newSession !== undefined) header.sessions = [...header.sessions, record.newSession];
   entity.footprint.addArguments(invocation.args.length);

@@ -6,6 +6,7 @@ import {
   bytesToKey,
   createRefusal,
   DecoraftError,
+  getMachineQuota,
   hash128,
   keyToBytes,
   type LoggedPrincipal,
@@ -226,7 +227,7 @@ export class IdempotencyKeys extends StateMachine {
     if (!quotas) return undefined;
     const shared = { limit: getUserRoom(command), used: this.userBytes };
     // The size of the result is not known yet, so the last key may exceed the limit.
-    const quota = quotas.storedBytes / 2;
+    const quota = getMachineQuota(quotas) / 2;
     return semantics.quotas.findExcess({ user, name: 'keyBytes', held, added: 1, quota, shared })?.message;
   }
 

@@ -9,7 +9,7 @@
  *
  * A machine that no user has written has no meter, and pays nothing for this.
  */
-import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
+import { ByteReader, ByteWriter, getMachineQuota, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -107,8 +107,8 @@ class Charge implements CommandMeter {
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
     if (machine.isTransactional) {
-      const quota = position.principal?.quotas?.storedBytes;
-      if (quota === undefined) return;
+      if (!position.principal?.quotas) return;
+      const quota = getMachineQuota(position.principal.quotas);
       // An object that is removed in one place may remain in another. If that has misled the observer for
       // long, only the whole state shows whether a command adds data.
       // `sessionEnded()` is never refused, and must not risk its time limit for a copy of the state.
@@ -132,7 +132,7 @@ class Charge implements CommandMeter {
     else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
-  verify(rowBytes: number, log?: UndoLog): void {
+  verify(rowBytes: number, log?: UndoLog): number {
     const { machine, obstacles } = this.#options.transaction;
     const { meters, quotas } = this.#options;
     if (this.#fieldBytesBefore !== undefined) {
@@ -145,7 +145,7 @@ class Charge implements CommandMeter {
     const shortage =
       quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes) ??
       quotas.findShortage(obstacles.claimant, 'storedBytes', rowBytes);
-    if (!shortage) return;
+    if (!shortage) return this.#addedBytes;
     obstacles.shortage = shortage;
     throw new ShortageError(shortage);
   }
@@ -165,8 +165,9 @@ class Charge implements CommandMeter {
     meter.writes.add(this.#user, Math.max(rules.commandBytes + invocation.args.length, Math.abs(addedBytes)));
     meter.bytes += meter.fields.add(this.#user, addedBytes);
     if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
-    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > rules.urgentFraction)
-      meter.urgentBytes = meter.fields.total;
+    if (addedBytes <= 0) return;
+    const { ceiling, held } = quotas.getStanding(position.principal, 'machineBytes');
+    if (held > rules.urgentFraction * ceiling) meter.urgentBytes = meter.fields.total;
   }
 }
 

@@ -1,5 +1,5 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
-import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
+import { DecoraftError, getDetail, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
 import { isEntityMissing, type StableError } from '../../../protocol/index.js';
 import { ShortageError } from '../common/shortage.js';
 import type { ValueCodec } from '../../api/machine.js';
@@ -38,6 +38,7 @@ export function encodeStableError(
   const hasStableText =
     hasCode(thrown, 'CommandRejected', 'PermissionDenied', 'ResourceExhausted') ||
     isEntityMissing(thrown) ||
+    getDetail(thrown, 'quota') !== undefined ||
     thrown instanceof ShortageError;
   let reason = isFromEngine
     ? `${where}: ${cause.name}: ${cause.message}`
@@ -51,6 +52,7 @@ export function encodeStableError(
     reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;
   }
   effects.addEffects([{ kind: 'error-withheld', code, message: reason }]);
-  const message = `${where} has failed with ${isFromEngine ? cause.name : code}; the log of the leader has the details`;
-  return codec.encode({ code, message, data: { message } } satisfies StableError);
+  const problem = `${where} has failed with ${isFromEngine ? cause.name : code}`;
+  const message = `${problem}; the log of the leader has the details`;
+  return codec.encode({ code, message, data: { message: problem } } satisfies StableError);
 }

@@ -18,10 +18,12 @@ import {
   type Claim,
   type Excess,
   getAccountHolder,
+  getMachineQuota,
   getUser,
   Ledger,
   LIMITS,
   type LoggedPrincipal,
+  type LoggedQuotas,
   type SharedRoom,
   type UserRoom,
 } from '../../../base/index.js';
@@ -40,6 +42,7 @@ import type { Capacity } from './capacity.js';
 import { isHook, type Message, weighCall } from '../common/delivery.js';
 import { getKind } from './message.js';
 import type { MessageState } from './message-state.js';
+import { QuotaWarnings, type Standing } from '../common/quota-warnings.js';
 import type { ReplicaContext } from '../registry/replica-context.js';
 import type { Sessions } from '../sessions/sessions.js';
 import type { Holding, Need, QuotaNeed, Shortage } from '../common/shortage.js';
@@ -50,6 +53,8 @@ import type { Semantics } from '../../semantics/versions.js';
 
 /** A list for operators looks at this many users of each store. */
 const MAX_SCANNED_USERS = 10_000;
+
+const WITHOUT_QUOTAS: Standing = { held: 0, ceiling: Infinity };
 
 const DECLARE_ADDITIONS = 'if this message deletes data, let its receiver list its commandsThatAddData';
 
@@ -62,6 +67,11 @@ type DeferredWork = 'calls' | 'releases';
 /** The deferred work of a user since its last turn. */
 export interface UserRuns extends Record<DeferredWork, number> {
   readonly principal: LoggedPrincipal;
+}
+
+interface LetterClaim extends Claim {
+  /** Whether a message or timer adds no more than its own end frees. */
+  readonly isReplacement: boolean;
 }
 
 interface Core extends ReplicaContext {
@@ -87,6 +97,7 @@ export class GroupLedger {
   readonly active = new Map<string, UserRuns>();
   /** The part of {@link active} that needs a turn soon, the earliest first. Only a hint for the leader. */
   readonly urgent = new Set<UserRuns>();
+  readonly warnings = new QuotaWarnings((user, holding) => this.getUsed(user, holding));
   /** Called when the replica begins to work for another user, or for none. Must not throw. */
   onPayer: ((user: LoggedPrincipal | undefined) => void) | undefined;
   /** Called when a user's message leaves for another part of a split group, which logs it. Must not throw. */
@@ -184,9 +195,17 @@ export class GroupLedger {
 
   /** Returns the part of its limit that the principal would fill with `added` more: 1 is full. */
   getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number {
-    if (!principal?.quotas) return 0;
-    const claim = this.#toClaim(this.#createNeed(principal, holding, added));
-    return (claim.held + added) / this.#rules.getCeiling(claim);
+    const { ceiling, held } = this.getStanding(principal, holding);
+    return (held + added) / ceiling;
+  }
+
+  /** Returns how much the principal holds, and the most that it may. Also updates its warning. */
+  getStanding(principal: LoggedPrincipal | undefined, holding: Holding): Standing {
+    if (!principal?.quotas) return WITHOUT_QUOTAS;
+    const claim = this.#toClaim(this.#createNeed(principal, holding, 0));
+    const standing = { held: claim.held, ceiling: this.#rules.getCeiling(claim), added: 0 };
+    this.warnings.noteClaim(principal.id, holding, standing, this.#core.time);
+    return standing;
   }
 
   /**
@@ -313,7 +332,7 @@ export class GroupLedger {
     const { added, holding, overdraft, user } = need;
     const ofEntry = this.#core.principal;
     const current = ofEntry?.id === user ? this.#createNeed(ofEntry, holding, added, overdraft) : need;
-    return !this.#findExcess(current, letter, store);
+    return !this.#findExcess(current, this.#toClaim(current, letter, store));
   }
 
   /** Returns the IDs of the letters that began to wait when users had less room than `room`. For the leader. */
@@ -326,18 +345,34 @@ export class GroupLedger {
 
   #check(need: QuotaNeed, store?: TimerStore): Shortage | undefined {
     const { running } = this.#core.messages;
-    const excess = this.#findExcess(need, running, store);
-    if (!excess) return undefined;
-    // The logged room shrinks while the leader is nearly full, so it cannot show that a command will never fit.
-    const lasting = excess.isTooLarge ? this.#findExcess({ ...need, room: null }, running, store) : undefined;
-    if (lasting?.isTooLarge) return { ...lasting, need };
-    return { ...excess, message: excess.message + explainAccount(need.user), isTooLarge: false, need };
+    const claim = this.#toClaim(need, running, store);
+    const excess = this.#findExcess(need, claim);
+    if (excess?.isTooLarge) {
+      // The logged room shrinks while the leader is nearly full, so it cannot show that a command will never fit.
+      const lasting = this.#findExcess(need, this.#toClaim({ ...need, room: null }, running, store));
+      if (lasting?.isTooLarge) return { ...lasting, need };
+    }
+    this.#updateWarning(need, claim, excess !== undefined);
+    return (
+      excess && { ...excess, message: excess.message + explainAccount(need.user), isTooLarge: false, need }
+    );
   }
 
-  #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
+  #updateWarning({ added, holding, limit, user }: QuotaNeed, claim: Claim, isRefused: boolean): void {
+    const { time } = this.#core;
+    if (holding === 'entityTimers' || holding === 'machineTimers' || holding === 'dueTimers') {
+      if (isRefused) this.warnings.noteRefusal(user, holding, time);
+      return;
+    }
+    // The checks of debts leave out the quota or the share, so their success does not show that the user has room.
+    if (!isRefused && (added === 0 || limit === null)) return;
+    const ceiling = this.#rules.getCeiling(claim.overdraft === 1 ? claim : { ...claim, overdraft: 1 });
+    this.warnings.noteClaim(user, holding, { held: claim.held, ceiling, added }, time);
+  }
+
+  #findExcess(need: QuotaNeed, claim: LetterClaim): Excess | undefined {
     const { ownership } = this.#core.features;
     const { findExcess } = this.#rules;
-    const claim = this.#toClaim(need, letter, store);
     if (need.holding !== 'messages') return findExcess(claim);
     // Light messages, and those of another group, can take a user above this limit. Only running them makes room.
     if (claim.isReplacement) return undefined;
@@ -355,18 +390,13 @@ export class GroupLedger {
   ): QuotaNeed {
     const ofEntry = this.#core.principal;
     const { id: user, quotas } = ofEntry?.id === principal.id ? ofEntry : principal;
-    const row = LIMITS[holding];
-    const limit = ('setting' in row ? quotas?.[row.setting] : null) ?? null;
+    const limit = quotas ? selectQuota(holding, quotas) : null;
     const room = selectRoom(holding, quotas) ?? null;
     return { kind: 'quota', user, holding, added, limit, room, overdraft };
   }
 
   /** @param letter The message or timer that makes the claim. */
-  #toClaim(
-    need: QuotaNeed,
-    letter?: Message,
-    store?: TimerStore,
-  ): Claim & { readonly isReplacement: boolean } {
+  #toClaim(need: QuotaNeed, letter?: Message, store?: TimerStore): LetterClaim {
     const { added, holding: name, overdraft, user } = need;
     const { held, limit, used } = this.#readRoom(need, store);
     // A letter frees its own room when it succeeds. If it counted, it could wait for itself.
@@ -482,6 +512,12 @@ function explainAccount(account: string): string {
     `. All shared timers that ${JSON.stringify(user)} has started use this account, with the quotas of that user. ` +
     'After raising those, run `decoraft messages --retry --waiting --all`'
   );
+}
+
+function selectQuota(holding: QuotaNeed['holding'], quotas: LoggedQuotas): number | null {
+  if (holding === 'machineBytes') return getMachineQuota(quotas);
+  const row = LIMITS[holding];
+  return 'setting' in row ? quotas[row.setting] : null;
 }
 
 function selectRoom(holding: QuotaNeed['holding'], room: UserRoom | undefined): number | undefined {

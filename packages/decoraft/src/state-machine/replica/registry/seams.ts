@@ -264,8 +264,8 @@ export interface CommandMeter {
   readonly needsCheckpoint: boolean;
   /** Called before a run without an undo log. */
   beforeCheckpoint(): void;
-  /** Called after the method, with its undo log if it has one. Throws to roll the command back. */
-  verify(addedRowBytes: number, log?: UndoLog): void;
+  /** Called after the method, with its undo log if any. Returns the growth of the fields, or throws to roll back. */
+  verify(addedRowBytes: number, log?: UndoLog): number;
   commit(addedRowBytes: number): void;
 }
 

@@ -22,7 +22,7 @@ import {
   getFields,
   restoreMachineState,
 } from '../../fields/machine-state.js';
-import { weighState } from '../../fields/memory.js';
+import { type Preview, weighState } from '../../fields/memory.js';
 import { hideTables } from '../../fields/table-fields.js';
 import { findDeclaredOwner } from '../../replica/timers/attribution.js';
 import { listWriters } from './meter.js';
@@ -137,7 +137,7 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     return this.#store.evict(this);
   }
 
-  /** Sets {@link state}, so that dropping the instance undoes the next command. The record stays the same. */
+  /** Sets {@link state}, so that encoding no longer reads the instance. The record stays the same. */
   keepState(): void {
     if (this.record !== undefined) return;
     const record = this.encode();
@@ -146,17 +146,14 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
   }
 
   /** Returns the size of the key and the state of the awake entity. */
-  measure(): number {
-    this.footprint.maxStateBytes = this.key.length + weighState([getFields(this.machine!)]);
-    return this.footprint.maxStateBytes;
+  measure(preview?: Preview): number {
+    return this.key.length + weighState([getFields(this.machine!)], preview);
   }
 
-  /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
-  isLargerThan(bytes: number): boolean {
-    const { pending } = this.machine!;
+  /** At least the result of {@link measure}. Differs between replicas, so it may only save measurements. */
+  get maxBytes(): number {
     // The undo log does not count an object that moves into the state from another field.
-    const isBounded = pending.names.size === 0;
-    return (!isBounded || this.footprint.maxStateBytes > bytes) && this.measure() > bytes;
+    return this.machine!.pending.names.size === 0 ? this.footprint.maxStateBytes : Infinity;
   }
 
   /**

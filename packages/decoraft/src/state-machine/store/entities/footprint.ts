@@ -25,7 +25,7 @@ interface Measured {
  * may have doubled, so a command costs in proportion to what it stores.
  */
 export class Footprint {
-  /** At least the result of `Entity.measure`, which sets it. Differs between replicas. */
+  /** At least the result of `Entity.measure`. A `MeteredCommand` lowers it. Differs between replicas. */
   maxStateBytes = Infinity;
   #measuredBytes = 0;
   #addedBytes = Infinity;

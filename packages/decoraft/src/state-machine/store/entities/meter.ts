@@ -2,9 +2,13 @@
  * Divides the size of an entity among those that have written it. A measurement visits the whole state, so
  * the writers of a large entity share the growth of several commands, each up to its allowance. A command that
  * takes the entity beyond all allowances has caused the excess itself, and pays for it at once.
+ * Each measurement precedes the commit, so a command that does not fit is refused, however small its arguments are.
  */
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
+import type { Preview } from '../../fields/memory.js';
+import type { UndoLog } from '../../fields/undo-log.js';
+import { assertEntityFits, getMaxPieceBytes } from '../../replica/execution/pieces.js';
 import { findCallOwner } from '../../replica/timers/attribution.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import type { Obstacles } from '../../replica/execution/obstacles.js';
@@ -108,6 +112,8 @@ export function removeWriters(meter: Meter, isRemoved: (user: string) => boolean
 
 const sumBytes = (shares: readonly Share[]): number => shares.reduce((sum, [, bytes]) => sum + bytes, 0);
 
+const getShare = ({ shares }: Meter, user: string): number => shares.find(([id]) => id === user)?.[1] ?? 0;
+
 export function writeMeter(writer: ByteWriter, meter: Meter): void {
   writer.text(meter.creator).u32(meter.version).f64(meter.timeMs);
   for (const list of [meter.shares, meter.writes]) {
@@ -137,11 +143,11 @@ interface Counted {
 /** The members of `Entity` that a command's meter uses. That class imports this file. */
 interface MeteredEntity {
   readonly key: string;
-  readonly header: Counted & { readonly entries: Entries };
+  readonly header: Counted;
   readonly exists: boolean;
-  keepState(): void;
-  measure(): number;
-  isLargerThan(bytes: number): boolean;
+  readonly maxBytes: number;
+  readonly footprint: { maxStateBytes: number };
+  measure(preview?: Preview): number;
 }
 
 /** Returns the changes of usage between two headers of an entity, by user. */
@@ -168,6 +174,8 @@ interface MeteredOptions {
   readonly quotas: GroupLedger;
   /** Must be awake. */
   readonly entity: MeteredEntity;
+  /** The entries of the active indexes before the command; `undefined` for a new entity. */
+  readonly entriesBefore: Entries | undefined;
   readonly tables: OpenTables | undefined;
   readonly version: number;
   readonly position: CommandPosition;
@@ -181,64 +189,94 @@ interface MeteredOptions {
 export class MeteredCommand {
   readonly #options: MeteredOptions;
   readonly #user: string;
-  /** Whether the fields from before the command are known, so that it can be refused afterwards. */
-  readonly isExact: boolean;
+  /** Whether the entity is measured before and after the command, so that no other growth counts for it. */
+  readonly #isExact: boolean;
+  /** The user may add this much without a further look at its ledger. */
+  readonly #uncheckedBytes: number;
+  /** The size that the fields may reach if the user has a large share. It never requires them to shrink. */
+  readonly #maxFieldBytes: number;
   /** Set if the command must free space, because the ends of the user's sessions have added too much. */
   readonly #debt: Shortage | undefined;
-  meter: Meter;
+  /** The size of the fields, if it is known. From {@link verify} on, their size after the command. */
+  #fieldBytes: number | undefined;
+  #meter: Meter;
 
   constructor(options: MeteredOptions) {
-    const { argumentBytes, entity, position, quotas, version } = options;
+    const { argumentBytes, entity, entriesBefore, position, quotas, tables, version } = options;
     const { meter } = entity.header;
-    const rules = position.semantics.entityMeters;
+    const { ceiling, held } = quotas.getStanding(position.principal, 'storedBytes');
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
     this.#debt = options.addsSession ? quotas.findSessionDebt(options.obstacles.claimant) : undefined;
-    this.isExact =
-      !entity.exists ||
-      this.#debt !== undefined ||
-      quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > rules.exactFraction;
-    this.meter = addCaller(meter ?? createMeter(options, this.#user), position);
-    if (!entity.exists) return;
-    if (this.isExact) entity.keepState();
+    this.#uncheckedBytes = position.semantics.entityMeters.exactFraction * ceiling - held;
+    this.#isExact = !entity.exists || this.#debt !== undefined || argumentBytes > this.#uncheckedBytes;
+    this.#meter = addCaller(meter ?? createMeter(options, this.#user), position);
+    this.#maxFieldBytes = getMaxPieceBytes(position);
+    if (!entriesBefore) return;
     // The writer pays neither for earlier commands nor for a migration.
-    if (meter?.version !== version || (this.isExact && meter.writes.length > 0))
-      this.#measure(
-        NO_USER,
-        weighEntries(entity.key.length, entity.header.entries) + (options.tables?.bytes ?? 0),
-      );
+    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0))
+      this.#measure(NO_USER, weighEntries(entity.key.length, entriesBefore) + (tables?.bytes ?? 0));
+    if (2 * getShare(this.#meter, this.#user) > this.#maxFieldBytes && this.#exceeds(this.#maxFieldBytes))
+      this.#maxFieldBytes = this.#weighFields();
   }
 
-  /** Updates {@link meter} after the command. @throws ShortageError Only if it {@link isExact}. */
-  verify(entries: Entries, totals: Pick<Usage, 'entities' | 'storedBytes'>): void {
+  /**
+   * Charges the command, and adds the charge to `totals`. The fields must be prepared, and not committed yet.
+   *
+   * @throws DecoraftError If the user has no room.
+   */
+  verify(entries: Entries, totals: Pick<Usage, 'entities' | 'storedBytes'>, log: UndoLog | undefined): void {
     const { argumentBytes, entity, obstacles, position, quotas, tables } = this.#options;
     const rowBytes = weighEntries(entity.key.length, entries) + (tables?.bytes ?? 0);
-    const { shares } = this.meter;
+    const before = this.#meter;
     const rules = position.semantics.entityMeters;
-    this.meter = addWrite(this.meter, this.#user, argumentBytes, rules);
-    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - rowBytes;
+    this.#fieldBytes = undefined;
+    this.#meter = addWrite(before, this.#user, argumentBytes, rules);
+    const allowedBytes = sumBytes(before.shares) + sumBytes(this.#meter.writes) - rowBytes;
     if (
-      this.isExact ||
-      needsMeasurement(this.meter, position.time, rules) ||
-      entity.isLargerThan(allowedBytes)
+      this.#isExact ||
+      needsMeasurement(this.#meter, position.time, rules) ||
+      this.#exceeds(allowedBytes, log)
     )
-      this.#measure(this.#user, rowBytes);
-    if (!this.isExact) return;
-    const addedBytes = sumBytes(this.meter.shares) - sumBytes(shares);
-    totals.storedBytes += addedBytes;
+      this.#measure(this.#user, rowBytes, log);
+
+    const share = getShare(this.#meter, this.#user);
+    totals.storedBytes += share - getShare(before, this.#user);
     totals.entities += Number(!entity.exists);
-    const shortage =
-      quotas.findShortage(obstacles.claimant, 'storedBytes', totals.storedBytes) ??
-      quotas.findShortage(obstacles.claimant, 'entities', totals.entities) ??
-      (addedBytes < 0 ? undefined : this.#debt);
-    if (shortage) throw new ShortageError(shortage);
+    if (this.#isExact || totals.storedBytes > this.#uncheckedBytes) {
+      const hasFreed = sumBytes(this.#meter.shares) < sumBytes(before.shares);
+      const shortage =
+        quotas.findShortage(obstacles.claimant, 'storedBytes', totals.storedBytes) ??
+        quotas.findShortage(obstacles.claimant, 'entities', totals.entities) ??
+        (hasFreed ? undefined : this.#debt);
+      if (shortage) throw new ShortageError(shortage);
+    }
+    // A share includes rows, which do not wake with the entity.
+    if (share > getMaxPieceBytes(position) && this.#exceeds(this.#maxFieldBytes, log))
+      assertEntityFits(obstacles, Math.min(share, this.#weighFields(log)), quotas.warnings);
+  }
+
+  /** Returns the meter for the header. Must only be called if the command has succeeded. */
+  commit(): Meter {
+    if (this.#fieldBytes !== undefined) this.#options.entity.footprint.maxStateBytes = this.#fieldBytes;
+    return this.#meter;
+  }
+
+  /** Whether the fields are larger than this. All replicas agree, although only some may have to weigh them. */
+  #exceeds(bytes: number, log?: UndoLog): boolean {
+    return this.#options.entity.maxBytes > bytes && this.#weighFields(log) > bytes;
+  }
+
+  #weighFields(log?: UndoLog): number {
+    return (this.#fieldBytes ??= this.#options.entity.measure(log && ((object) => log.preview(object))));
   }
 
   /** @param rowBytes The size of the tables and index entries. */
-  #measure(payer: string, rowBytes: number): void {
-    const { entity, position, version } = this.#options;
+  #measure(payer: string, rowBytes: number, log?: UndoLog): void {
+    const { position, version } = this.#options;
     // A user near its quota must gain the space that the next command frees, whatever its caller.
-    const timeMs = this.isExact ? 0 : position.time;
-    this.meter = addMeasurement(this.meter, { bytes: entity.measure() + rowBytes, payer, timeMs, version });
+    const timeMs = this.#isExact ? 0 : position.time;
+    const bytes = this.#weighFields(log) + rowBytes;
+    this.#meter = addMeasurement(this.#meter, { bytes, payer, timeMs, version });
   }
 }
