@@ -235,7 +235,7 @@ it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
   ['old.prices is a table', ({ prices }) => ({ prices })],
   ['returned the existing table', () => ({ prices: new Map() })],
   ['only works as a field', (_old, self) => ({ deleted: self.prices.delete(0) })],
-  ['a key must be', () => ({ added: new Map([[null, 1]]) })],
+  ['a key must be', () => ({ added: new Map([[undefined, 1]]) })],
   ['equal tuples', () => ({ added: new Map([1, 2].map((value) => [[0], value])) })],
 ])('a migration fails with "%s"', (message, migrate) => {
   class Mistaken extends OnDisk {
