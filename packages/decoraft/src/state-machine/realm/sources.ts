@@ -25,7 +25,7 @@ export interface RefTarget {
 
 /** See `ref`. The arguments come from the user's code, and are not checked yet. */
 export interface EntityCaller {
-  /** The calls of the running method so far. Those of its receivers do not count, because a live query may skip them. */
+  /** The calls of the running method so far. Deeper calls do not count, because a live query may skip them. */
   readonly callCount: number;
   call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown;
   exists(machine: string, key: unknown): boolean;

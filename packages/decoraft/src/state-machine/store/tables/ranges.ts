@@ -5,6 +5,7 @@ import {
   hash128,
   KEY_FILTERS,
   type KeyRange,
+  keyToBytes,
   type OrderedKey,
   type PagePredicate,
   type RowKey,
@@ -14,6 +15,7 @@ import { formatCursor } from '../../../protocol/index.js';
 import {
   decodeKey,
   encodeKey,
+  encodeText,
   type KeyKind,
   type KeySpace,
   type MachineRow,
@@ -94,7 +96,7 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
   page(range: PageRange & PagePredicate<Item>): TablePage<Item> {
     const { base, kind, place } = this;
     // All cursors of this order begin with its ID. A cursor of another list, or of a replaced index, is refused.
-    const orderId = hash128(new TextEncoder().encode(place + base)).slice(0, 8);
+    const orderId = hash128(keyToBytes(encodeText(place + base))).slice(0, 8);
     checkSelection(place, range, PAGE_OPTIONS[kind]);
     const { draft, head } = this.#rows;
     const source: PageSource<Item> = {
