@@ -238,6 +238,22 @@ attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes
   expect(() => orders.get('eve').place('eve', 1)).toThrow(DENIED);
 });
 
+attack('guide/indexes.md: Story, Backlog', 'a user filters and searches only within its team', () => {
+  const receivers = { stories: entities(printed.Story) };
+  const backlogs: Printed = testMachine(entities(printed.Backlog), { name: 'backlogs', receivers });
+  const { stories } = backlogs.$receivers;
+  const details = { title: 'Fix the log', isOpen: true, assignee: 'ada', labels: ['bug'], due: null };
+  for (const team of ['red', 'redder']) stories.get(team).save(team, details);
+  stories.get('other').save('red', { ...details, title: 'Fix the docs', labels: [] });
+  backlogs.$principal = user('eve', 'member-red');
+  const page = { limit: 9, prefix: [], intersect: [['redder']] };
+  expect(backlogs.get('red').list('due', { label: 'bug' }, page).items).toMatchObject([{ id: 'red' }]);
+  expect(backlogs.get('red').search('LOG fix', page).items).toMatchObject([{ entity: 'red' }]);
+  expect(() => backlogs.get('redder').search('log', page)).toThrow(DENIED);
+  expect(() => stories.byWord(page)).toThrow(DENIED);
+  expect(() => stories.get('redder').save('red', details)).toThrow(DENIED);
+});
+
 attack('guide/import.md: Customer', 'a user imports no profile, and reads only its own', () => {
   const customers = open(entities(printed.Customer));
   expect(customers.get('eve').read()).toBeUndefined();
