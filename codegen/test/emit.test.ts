@@ -188,7 +188,15 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   decorators: fc
     .constantFrom('cmd', 'qry', 'sub')
     .map((name) => [
-      { name: name as 'cmd', position, consistency: none, was: none, internal: none, admitsUsers: none },
+      {
+        name: name as 'cmd',
+        position,
+        consistency: none,
+        was: none,
+        internal: none,
+        creates: none,
+        admitsUsers: none,
+      },
     ]),
   form: fc.constant('method' as const),
   traits: fc.constant([]),

@@ -126,7 +126,7 @@ describe.each(Object.entries(SOURCES))('an optimistic update of a list of %s', (
     const source = createSource(connection);
     await cluster.during<unknown>(source.put(range(10, 90, 10)));
     const change = (added: number[], removed: number[], reply?: Promise<void>) =>
-      reply ?? source.put(added).then(() => source.remove(removed));
+      reply ?? source.put(added).then(async () => void (await source.remove(removed)));
     const list = renderHook(
       () => ({
         ...source.useList(false),

@@ -1,4 +1,4 @@
-import { Secret } from 'decoraft';
+import { cmd, Secret } from 'decoraft';
 import {
   CALL_INTERNAL,
   encodeProposal,
@@ -99,6 +99,27 @@ describe('a candidate', () => {
     for (const seconds of [2, 4, 6]) bank.run('later', 'ada', seconds, '');
     using _ = addVersion(NEXT);
     expect(await bank.find(1)).toEqual([]);
+  });
+
+  it('restores a deleted entity, with the commands that have not found it', async () => {
+    class Strict extends Account {
+      @cmd({ creates: true }) override deposit(cents: number): void {
+        super.deposit(cents);
+      }
+    }
+    class BadStrict extends Strict {
+      override round(value: number): number {
+        return value - (value % 2);
+      }
+    }
+    defineRelease(Strict);
+    defineRelease(BadStrict, Strict);
+    const bank = new Bank(BadStrict);
+    bank.run('deposit', 'ada', 667);
+    expect(() => bank.run('hold', 'ada')).toThrow('does not exist');
+    expect(() => bank.read('ada')).toThrow('NotFound');
+    expect(bank.repair(await bank.find(1, 1, BadStrict))).toEqual(['repaired']);
+    expect(bank.read('ada')).toMatchObject({ cents: 667, holder: bank.session });
   });
 
   it('finds exactly the damaged keys, and a repair changes their fields, rows, indexes and live queries', async () => {

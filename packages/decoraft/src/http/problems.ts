@@ -46,6 +46,7 @@ function selectData(error: DecoraftError): unknown {
     Object.fromEntries(names.map((name) => [name, getDetail(error, name)]));
   if (error.code === 'CommandRejected') return pick('message', 'code', 'data');
   if (error.code === 'AlreadyExists') return pick('indexName');
+  if (getDetail(error, 'missingEntity')) return pick('missingEntity');
   return getDetail(error, 'quota') && pick('quota');
 }
 

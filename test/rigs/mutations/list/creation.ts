@@ -53,4 +53,11 @@ export const CREATION: readonly Mutation[] = [
     find: '(isLate ? FLAG.late : 0)',
     replace: '0',
   },
+  {
+    name: 'creation: a repair skips the commands that have not found their entity',
+    test: 'test/state-machine/repair/candidate.test.ts',
+    file: `${MACHINE}/features/repair/candidate.ts`,
+    find: "  'NotFound',\n  'PermissionDenied',",
+    replace: "  'PermissionDenied',",
+  },
 ];

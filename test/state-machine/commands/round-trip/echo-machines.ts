@@ -156,7 +156,7 @@ export function createEcho({ table: given, tags }: GeneratedMachine): Echo {
       continue;
     }
     prototype[name] = call;
-    (kind === 'cmd' ? cmd : qry)(options)(prototype, name, { value: call });
+    (kind === 'cmd' ? cmd(options) : qry(options))(prototype, name, { value: call });
   }
   prototype[PUBLISH] = function tell(this: StateMachine, name: string, args: readonly unknown[]): void {
     const source = (

@@ -296,7 +296,8 @@ export class PagedList<Item> implements LiveList<Item> {
     if (isShort && this.#wanted.length >= this.#shown.length + MAX_SHORT_PAGES) return false;
     if (isShort) this.#more = 'loading';
     const canGrow = !isRequested && !isShort && missingCount < this.#request.limit && limit <= this.#maxLimit;
-    if (canGrow) this.#wanted = this.#wanted.with(-1, this.#createPage('last', { ...last.request, limit }));
+    if (canGrow)
+      this.#wanted = this.#wanted.toSpliced(-1, 1, this.#createPage('last', { ...last.request, limit }));
     else this.#appendPage(last, next);
     return true;
   }

@@ -56,6 +56,7 @@ const MAX_TIMERS_IN_A_ROW = 100_000;
 const ERRORS_OF_CODE: ReadonlySet<string> = new Set([
   'AlreadyExists',
   'CommandRejected',
+  'NotFound',
   'PermissionDenied',
   'Internal',
 ]);
