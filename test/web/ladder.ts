@@ -1,7 +1,6 @@
 /** Two releases of a class, of which the second reverses an index over its entities and one of its table. */
 import { cmd, index, type PageRequest, qry, ref, StateMachine, table } from 'decoraft';
-import type { ListPage } from 'decoraft/client';
-import { MachineClient } from 'decoraft/generated/client';
+import { type ListPage, MachineClient } from 'decoraft/generated/client';
 import { defineOperations } from 'decoraft/generated/server';
 import { defineRelease } from '../support/releases.js';
 

@@ -1,6 +1,7 @@
 import { type LiveListState, useCommand, useLiveList } from '@decoraft/react';
 import type { StateMachine } from 'decoraft';
-import { type Cluster, createLiveList, type ListPage, type LiveQuery, Secret } from 'decoraft/client';
+import { type Cluster, createLiveList, type LiveQuery, Secret } from 'decoraft/client';
+import type { ListPage } from 'decoraft/generated/client';
 import { createDeferred } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';

@@ -11,13 +11,12 @@ import {
   createLiveList,
   DecoraftError,
   getLiveQuery,
-  type ListPage,
-  type LiveListState,
   type LiveQuery,
   type LiveSnapshot,
   Secret,
   type Unsubscribe,
 } from 'decoraft/client';
+import type { ListPage, LiveListState } from 'decoraft/generated/client';
 import {
   useCallback,
   useEffect,
@@ -31,7 +30,7 @@ import { onClusterEvent, onReset } from './cluster-events.js';
 import { Hold, isServer } from './hold.js';
 import { joinEvent } from './shared-event.js';
 
-export type { LiveListState } from 'decoraft/client';
+export type { LiveListState } from 'decoraft/generated/client';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 

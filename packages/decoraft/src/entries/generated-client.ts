@@ -12,6 +12,8 @@ export {
   type EntitiesClient,
   errorGuard,
   type IndexQuery,
+  type ListPage,
+  type LiveListState,
   type LiveQueries,
   MachineClient,
   ServiceClient,
