@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: 'b83479db40e1',
+  id: '6a1cd68e6ed9',
   number: 1,
   externals: {
     'decoraft': external0,

@@ -16,7 +16,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Order', {
-    id: 'd483d04b9125',
+    id: '167e1b1ebab0',
     fingerprint: {
       'command mark': 'd925bf3a2240',
       'command open': '399e24c8e1d9',
@@ -24,7 +24,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byBuyer': '4e9ea08f8561',
       'index byStatus': 'f302aeb13212',
-      bundle: '7b99e116283b',
+      bundle: '741dfb283882',
     },
   }),
   sources: {

@@ -4,10 +4,11 @@
 /** The operations of `Sheet` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Sheet
-qry byWord($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
-  min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
-  limit: number }): { items: { entity: string; key: [string, string] }[]; next?: string; isIncomplete?: true }
+qry byWord($range: { prefix?: string | number | boolean | (string | number | boolean)[]; min?: string |
+  number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
+  boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
+  after?: string; through?: string; reverse?: boolean; maxScanned?: number;
+  limit: number }): { items: { entity: string; key: [string, string] }[]; next?: string }
 cmd write(text: string): void
 sub onPadded(): string
 cmd pad(place: Place, length: number): string
