@@ -98,7 +98,7 @@ export const INDEXES: readonly Mutation[] = [
     test: 'test/state-machine/pages/filters.test.ts',
     file: 'packages/decoraft/src/state-machine/store/pages/page-scan.ts',
     find: 'isFull || work >= this.#maxPinnedWork',
-    replace: 'isFull',
+    replace: 'isFull || this.#maxPinnedWork < 0',
   },
   {
     name: 'pages: a pinned page has no room to grow',
