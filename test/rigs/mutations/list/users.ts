@@ -307,7 +307,7 @@ export const USERS: readonly Mutation[] = [
     replace: '!hasRowsOnDisk',
   },
   {
-    name: 'quotas: a refusal gives no warning',
+    name: 'quotas: a refusal causes no warning',
     test: 'test/rpc/limits/default-quotas.slow.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
     find: 'this.#updateWarning(need, claim, excess !== undefined);',

@@ -165,9 +165,8 @@ class Charge implements CommandMeter {
     meter.writes.add(this.#user, Math.max(rules.commandBytes + invocation.args.length, Math.abs(addedBytes)));
     meter.bytes += meter.fields.add(this.#user, addedBytes);
     if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
-    if (addedBytes <= 0) return;
-    const { ceiling, held } = quotas.getStanding(position.principal, 'machineBytes');
-    if (held > rules.urgentFraction * ceiling) meter.urgentBytes = meter.fields.total;
+    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > rules.urgentFraction)
+      meter.urgentBytes = meter.fields.total;
   }
 }
 

@@ -73,7 +73,9 @@ export class QuotaWarnings {
     const key = toKey(note.user, note.quota);
     this.#notes.delete(key);
     this.#notes.set(key, note);
-    if (this.#notes.size > MAX_WARNINGS) this.#notes.delete(this.#notes.keys().next().value!);
+    if (this.#notes.size <= MAX_WARNINGS) return;
+    const [oldest = key] = this.#notes.keys();
+    this.#notes.delete(oldest);
   }
 
   #review(note: Note): QuotaWarning | undefined {
