@@ -1,5 +1,6 @@
 /** The lists of a tracker equal a plain filter and sort, while issues change and their group splits. */
-import { createLiveList, type LiveList } from 'decoraft/client';
+import { createLiveList } from 'decoraft/client';
+import type { LiveList } from 'decoraft/internal/client';
 import { type Random, seededRandom } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
