@@ -1,4 +1,4 @@
-import { choose, type Stage } from 'decoraft/internal/testing';
+import type { Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { FirstFolder, ReversedFolder } from '../../../state-machine/ranges/releases.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
@@ -71,7 +71,7 @@ export const ranges: Feature = {
         if (!has('rollbacks') || roots.length === 0) return;
         publish(stage);
         maybeUpgradeNode(stage, draw, 0.2);
-        if (draw() < 0.3) switchRelease(stage, MACHINE, choose(draw, ['newest', undefined] as const));
+        if (draw() < 0.3) switchRelease(stage, MACHINE, draw() < 0.5 ? 'newest' : undefined);
       },
       finish(stage) {
         if (isPublished) upgradeAllNodes(stage);
