@@ -56,7 +56,7 @@ test.each(seeds(1))(
   (seed) =>
     expectNoViolation(
       seed,
-      'ranges rollbacks splits backups nodes=4 maxSplits=1 durationMs=4000',
+      'ranges rollbacks splits backups nodes=4 maxSplits=1 durationMs=3000',
       'transfer snapshot',
     ),
 );

@@ -23,7 +23,7 @@ export class Folder extends StateMachine {
 
   @cmd stampChildren(text: string): void {
     this.stamps.push(text);
-    this.sendEach(Folder, 'folders', { index: 'byParent', prefix: this.key }).stamp(text);
+    this.sendEach(Folder, 'folders', { index: 'byParent', prefix: [this.key] }).stamp(text);
   }
 
   @cmd stampRange(range: unknown): void {

@@ -64,7 +64,7 @@ describe('the selection', () => {
     class Sender extends StateMachine {
       run(): void {
         // @ts-expect-error: The first part of the key is a string.
-        this.sendEach(Folder, 'folders', { index: 'byParent', prefix: 1 });
+        this.sendEach(Folder, 'folders', { index: 'byParent', prefix: [1] });
         // @ts-expect-error: A query is not an index.
         this.sendEach(Folder, 'folders', { index: 'read' });
         // @ts-expect-error: The argument is a string.
@@ -130,7 +130,7 @@ describe('a range', () => {
   it('shows its progress, pauses with its machine, and can be cancelled', () => {
     const { drive, keys } = begin();
     const before = drive.countStamps(keys);
-    const key = '{"index":"byParent","prefix":"a"}';
+    const key = '{"index":"byParent","prefix":["a"]}';
     drive.root.append({ kind: 'pause', isPaused: true, machine: 'folders' });
     drive.settle();
     expect(drive.list('running')).toMatchObject([
@@ -173,7 +173,7 @@ describe('a range', () => {
   });
 });
 
-describe('a cascade', () => {
+describe('a cascade', { tags: 'slow' }, () => {
   it('deletes more children than one command may change, in testMachine', () => {
     const folders = testMachine(entities(Folder), { name: 'folders' });
     for (let at = 0; at < 250; at++) folders.get(`card ${at}`).place('board', [at]);
@@ -201,7 +201,7 @@ describe('a cascade', () => {
   });
 });
 
-describe('a hostile user', () => {
+describe('a hostile user', { tags: 'slow' }, () => {
   it('cannot multiply ranges beyond its quota, nor starve the range of another user', () => {
     const drive = new Drive();
     const keys = drive.fill('a', 400);
@@ -228,7 +228,7 @@ describe('a hostile user', () => {
   });
 });
 
-describe('in a split group', () => {
+describe('in a split group', { tags: 'slow' }, () => {
   it('a range continues in each new part, and later ranges reach all parts', () => {
     const { drive, keys } = begin(200);
     drive.split();

@@ -7,8 +7,8 @@ import { requestAtLeaders } from '../links/leaders.js';
 import { switchRelease } from './rollbacks.js';
 
 const MACHINE = 'folders';
-/** Each child has many keys in the index, so that a range over a few children takes several entries. */
-const KEYS_PER_CHILD = 20;
+/** Each child has several keys in the index, so that a range over a few children takes several steps. */
+const KEYS_PER_CHILD = 4;
 const CHILDREN = 6;
 
 /** Returns the folders below a root, each with its parent. The first child has two further levels. */
@@ -49,6 +49,8 @@ export const ranges: Feature = {
         let lastStamp = 0;
         return {
           async round() {
+            // One range causes as much work as several rounds of other features.
+            if (random() < 0.7) return;
             const root = built ?? addRoot();
             const isNew = built === undefined;
             // A call that has failed may still run later, so the next round then begins another tree.

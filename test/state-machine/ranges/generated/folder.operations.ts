@@ -14,7 +14,7 @@ export const Folder: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f76d2f11159a',
+    id: '09e42d39e700',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -26,7 +26,7 @@ export const Folder: typeof Source = defineOperations(Source, TABLE, {
       'command removeTree': '9e0ef6a99c8e',
       'command setLocked': '086c5833ecb3',
       'command stamp': '3eec76e29914',
-      'command stampChildren': 'a14fe449f1e3',
+      'command stampChildren': 'cb75de7389bb',
       'command stampRange': '347e07f3bd81',
       'field isLocked': '38c36482472c',
       'field parent': 'b133ce779030',
@@ -37,7 +37,7 @@ export const Folder: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../folder.machine.ts': '2ede42d6',
+    '../folder.machine.ts': '25721d6b',
   },
 });
 export type Folder = Source;

@@ -283,7 +283,7 @@ export class Messages implements Delivery {
     return letters.toSorted((left, right) => left.id - right.id).map(({ message }) => message);
   }
 
-  /** Returns the failed and the pending ranges. Those of one mailbox are in their order. */
+  /** Returns the failed and the pending ranges. The ranges of one mailbox keep their order. */
   listRanges(): readonly RangeMessage[] {
     const { deadLetters, mailboxes } = this.state;
     const pending = listMailboxes(mailboxes, 'running').flatMap(({ letters }) => letters.toArray());
