@@ -5,7 +5,7 @@
  * Within a lane, the range with the most hops goes first. A cascade thus runs depth first, and only a few of its ranges
  * exist at a time.
  */
-import { getUser } from '../../../base/index.js';
+import { assertInvariant, getUser } from '../../../base/index.js';
 import type { Letter } from './message.js';
 
 /** The position of a mailbox in the queue. It keeps the letter, because the first letter of a mailbox changes. */
@@ -33,7 +33,7 @@ export class RangeQueue<Item extends { readonly first: Letter }> {
 
   remove(entry: RangeQueueEntry<Item>): void {
     const name = getLaneName(entry.letter);
-    const lane = this.#lanes.get(name)!;
+    const lane = this.#getLane(name);
     lane.splice(lane.lastIndexOf(entry), 1);
     if (lane.length === 0) this.#lanes.delete(name);
   }
@@ -41,8 +41,8 @@ export class RangeQueue<Item extends { readonly first: Letter }> {
   /** Returns the next mailbox of the first lane that may run. */
   findNext(mayRun: (letter: Letter) => boolean): Item | undefined {
     for (const lane of this.#lanes.values()) {
-      const { item, letter } = lane.at(-1)!;
-      if (mayRun(letter)) return item;
+      const next = lane.at(-1);
+      if (next && mayRun(next.letter)) return next.item;
     }
     return undefined;
   }
@@ -50,7 +50,7 @@ export class RangeQueue<Item extends { readonly first: Letter }> {
   /** Moves the lane of a queued mailbox after all others. */
   endTurn({ first }: Item): void {
     const name = getLaneName(first);
-    const lane = this.#lanes.get(name)!;
+    const lane = this.#getLane(name);
     this.#lanes.delete(name);
     this.#lanes.set(name, lane);
   }
@@ -58,6 +58,12 @@ export class RangeQueue<Item extends { readonly first: Letter }> {
   /** Adding the result to an empty queue restores this order. */
   toArray(): Item[] {
     return [...this.#lanes.values()].flat().map(({ item }) => item);
+  }
+
+  #getLane(name: string | number): RangeQueueEntry<Item>[] {
+    const lane = this.#lanes.get(name);
+    assertInvariant(lane !== undefined, 'a queued mailbox has a lane');
+    return lane;
   }
 }
 

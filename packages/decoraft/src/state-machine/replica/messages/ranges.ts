@@ -13,7 +13,7 @@
  *
  * Each part of a split group runs its own copy of a range. `range-queue.ts` decides which range takes the next step.
  */
-import { DecoraftError } from '../../../base/index.js';
+import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { Call } from '../../../protocol/index.js';
 import type { EntityRange, Message, RangeMessage } from '../common/delivery.js';
 import type { RangeReader } from '../registry/instances.js';
@@ -93,7 +93,8 @@ export class Ranges {
   takeStep(message: RangeMessage): Step {
     const { state } = this.#owner;
     const { entryCost, roundBudget, rowCost, rowsPerStep } = this.#core.semantics.ranges;
-    const reader = this.#findReader(message)!;
+    const reader = this.#findReader(message);
+    assertInvariant(reader !== undefined, 'a range without an error has an active class');
     const { range } = message;
     const maxCount = this.#hasRoomForBatch(message) ? rowsPerStep : 1;
     const rows = reader.list(range, rowsPerStep);
@@ -121,7 +122,8 @@ export class Ranges {
   /** Whether a range has sent this message, and its entity has since been destroyed, or has left the range. */
   isObsolete(message: Message): boolean {
     const { key, range } = message;
-    return range !== undefined && this.#findReader(message)?.contains(key!, range) === false;
+    if (!range || key === undefined) return false;
+    return this.#findReader(message)?.contains(key, range) === false;
   }
 
   /** Returns a failed range for a retry. It begins a pass over the active index, and skips the marked entities. */
