@@ -212,6 +212,17 @@ describe('a hostile user', { tags: 'slow' }, () => {
     expect(drive.maxPending).toBeLessThan(300);
   });
 
+  it('cannot exceed the reserve for cascades with hundreds of levels', () => {
+    const drive = new Drive();
+    for (let level = 1; level <= 400; level++) {
+      drive.call(`${level}`, 'place', [`${level - 1}`, [0]]);
+      drive.call(`leaf ${level}`, 'place', [`${level - 1}`, [1]]);
+    }
+    drive.call('0', 'removeTree', [], createUser('mallory', { messages: 10 }));
+    drive.settle();
+    expect(drive.maxPending).toBeLessThan(320);
+  });
+
   it('leaves no more dead letters than its quota, and only briefly blocks a shared sender', () => {
     const drive = new Drive();
     const keys = drive.fill('a', 50);
