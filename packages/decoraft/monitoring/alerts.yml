@@ -325,6 +325,16 @@ groups:
           description: 'Its receiver lacks everything after the position in the console. Delete the subscription, create it again, and copy the current state to the receiver.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#an-export-has-lost-events'
 
+      - alert: DecoraftDeploymentBlocked
+        expr: max by (job, group) ((decoraft_index_failed > 0 or decoraft_upgrades_failed > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.group }} cannot switch to a new release, and keeps running the old one.'
+          description: 'Run `decoraft status` to see the duplicates or the error. Correct that data, or deploy a corrected release.'
+          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-deployment-does-not-finish'
+
       - alert: DecoraftDeadLetters
         expr: max without (instance, pod) ((decoraft_dead_letters > 0) and on (job, instance, group) decoraft_is_leader == 1)
         labels:

@@ -21,6 +21,8 @@ import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../../dashboard/support.js';
 import { BoxClient } from '../../state-machine/messages/generated/box.client.js';
 import { Box } from '../../state-machine/messages/generated/operations.js';
+import { call } from '../../rigs/swarm/feature.js';
+import { SHELF_RELEASES } from '../../rigs/swarm/shelves.js';
 import { blockGroup, breakCounter } from '../node/faulty-counter.js';
 import { Gateway, Script } from '../../state-machine/workflows/generated/operations.js';
 import { ScriptClient } from '../../state-machine/workflows/generated/script.client.js';
@@ -432,6 +434,22 @@ it('a named subscription that fills up fires a warning, then the alert of lost e
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionBehind']);
   await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionOverflowed']);
+});
+
+it('a duplicate that blocks a deployment fires its alert, until it is corrected', async (context) => {
+  let [type] = SHELF_RELEASES;
+  const world = await startMonitored({}, { machines: () => ({ shelves: entities(type) }) });
+  const { cluster } = world;
+  const shelf = call(await cluster.connect(), 'shelves', 'top');
+  await cluster.during(shelf.run('change', 'twin'));
+  await cluster.closeNode(...IDS);
+  type = SHELF_RELEASES[1];
+  for (const id of IDS) await cluster.startNode(id);
+  await cluster.pass(5_000);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDeploymentBlocked']);
+  await cluster.during(shelf.run('correct'));
+  await cluster.pass(500);
+  (await new Recording().scrape(world)).expectAlerts(context, []);
 });
 
 it('a timer that fails and one that waits fire their alerts', async (context) => {

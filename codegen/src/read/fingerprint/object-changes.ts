@@ -7,12 +7,13 @@ import { unwrap } from './syntax.js';
 /** The functions of `Object` and `Reflect` that change an argument. `*` is a method with a computed name. */
 const MUTATING_FUNCTIONS = new Set(['*', 'assign', 'defineProperties', 'defineProperty', 'deleteProperty']);
 
+const isMutating = (name: string): boolean => MUTATING_METHODS.test(name) || MUTATING_FUNCTIONS.has(name);
+
 /**
  * Whether some code may change an object in place. `MutationFinder` follows one value and may lose it, which suits a
  * warning. This must never miss a change, so a change of any object counts, and so does all code without sources.
  */
 export function mayChangeObjects({ nodes, units }: Closure): boolean {
-  const isMutating = (name: string): boolean => MUTATING_METHODS.test(name) || MUTATING_FUNCTIONS.has(name);
   return (
     units.some(({ modules, names }) => modules.length > 0 || [...names].some(isMutating)) ||
     [...nodes].some(assignsProperty)

@@ -1,14 +1,16 @@
 import { Argument } from 'commander';
 import { DecoraftError } from 'decoraft/client';
 import type { GroupMember } from 'decoraft/internal/service/client';
-import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
+import { describeWait, escapeControls, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
 import {
+  describeStaged,
   DIFFERING_STATES,
   FAILING_SNAPSHOTS,
   type ApplicationRelease,
   type BackupState,
   type GroupInfo,
+  isBlocked,
 } from 'decoraft/internal/protocol';
 import type { ClusterAdmin, ClusterSurvey } from 'decoraft/server';
 import { formatNumber, formatTable } from '../output.js';
@@ -17,8 +19,8 @@ import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { describePlacement } from './describe-placement.js';
 import { listRoots, useAdmin, visit } from './groups.js';
 
-const POLL_MS = 200;
-const REPORT_INTERVAL_MS = 5_000;
+export const POLL_MS = 200;
+export const REPORT_INTERVAL_MS = 5_000;
 /** Shorter waits are part of normal work. */
 const MIN_SHOWN_WAIT_MS = 1_000;
 
@@ -136,7 +138,7 @@ export const transferCommand = defineClusterCommand({
 export const upgradesCommand = defineClusterCommand({
   description:
     '`hold` keeps the machines of all groups on their releases, so that a new build can be rolled back. After ' +
-    '`release`, the group switches when all members can, and the previous build only starts after `decoraft rollback`.',
+    '`release`, the group switches when all members can and its new indexes are built. Then the previous build only starts after `decoraft rollback`.',
   define: (command) => command.addArgument(new Argument('<action>').choices(['hold', 'release'])),
   async run(invocation) {
     const upgradesHeld = invocation.positionals[0] === 'hold';
@@ -281,7 +283,7 @@ function describeRelease(running: ApplicationRelease): readonly string[] {
     lines.push(
       `${application} cannot switch to release ${failure.release}, because of ${failure.machine}: ${failure.reason}`,
     );
-  return lines;
+  return [...lines, ...describeStaged(running).map(escapeControls)];
 }
 
 const AFTER_DIVERGENCE =
@@ -292,6 +294,8 @@ function summarizeHealthy({ applications, backup, leader, members }: Status, ail
     return `All members follow ${leader}, but a state had differed. ${AFTER_DIVERGENCE}`;
   if (applications.some(({ failure }) => failure))
     return `All members follow ${leader}, but a deployment has failed. Deploy a corrected release.`;
+  if (applications.some(isBlocked))
+    return `All members follow ${leader}, but stored data blocks a deployment.`;
   if (backup?.problem) return `All members follow ${leader}, but the backup fails.`;
   if (ailingGroups > 0) return `All members follow ${leader}, but ${ailingGroups} group(s) need attention.`;
   return `Healthy: all members follow ${leader}.`;

@@ -1,9 +1,18 @@
 import { Option } from 'commander';
 import { DecoraftError } from 'decoraft/client';
-import { getErrorMessageWithoutCode, hasCode } from 'decoraft/internal/base';
 import {
+  escapeControls,
+  getErrorMessageWithoutCode,
+  hasCode,
+  sleep,
+  systemClock,
+} from 'decoraft/internal/base';
+import {
+  type ApplicationRelease,
+  describeStaged,
   getRootGroup,
   type GroupInfo,
+  isBlocked,
   type RollbackRequest,
   type RollbackStep,
 } from 'decoraft/internal/protocol';
@@ -11,7 +20,7 @@ import type { ClusterAdmin } from 'decoraft/server';
 import { EXIT, UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listGroups, listRoots, qualify, visit } from './groups.js';
-import { waitUntilSaved } from './members.js';
+import { POLL_MS, REPORT_INTERVAL_MS, waitUntilSaved } from './members.js';
 
 /** The groups of a cluster switch at different moments of one rolling update. */
 const DEPLOYMENT_MS = 600_000;
@@ -27,7 +36,7 @@ export const rollbackCommand = defineClusterCommand({
     'Switches the application back to its previous release, in all groups and without a deployment. That includes ' +
     'packages of machines that the last deployment has changed. It stays there until a newer release is on all ' +
     'members. Services, and data that the bad release has written, stay as they are. Without --force, only shows the ' +
-    'switch. Safe to repeat.',
+    'switch. Cancels a release that still waits for its indexes. Safe to repeat.',
   define: (command) =>
     command
       .option('--to <release>', 'The number of another earlier release.')
@@ -53,6 +62,15 @@ export const rollbackCommand = defineClusterCommand({
       for (const { application, to } of getSteps(group)) await admin.rollBack({ application, to });
     });
     const parts = (await listGroups(invocation)).filter((part) => roots.includes(getRootGroup(part)));
+    const unfinished = await awaitIndexes(invocation, parts, steps);
+    if (unfinished.length > 0) {
+      invocation.report(steps, [
+        ...lines,
+        ...unfinished,
+        'Not switched yet; follow it with `decoraft status`.',
+      ]);
+      return EXIT.failed;
+    }
     const saved = await visit(invocation, parts, (admin, part) =>
       awaitMembers(admin, invocation, getSteps(part)),
     );
@@ -101,7 +119,13 @@ function chooseTargets(
 ): readonly RollbackRequest[] | undefined {
   if (request.to !== undefined) return undefined;
   const lastMs = steps.reduce((latestMs, { deployedAtMs }) => Math.max(latestMs, deployedAtMs), 0);
-  const recent = steps.filter(({ deployedAtMs }) => deployedAtMs > Math.max(0, lastMs - DEPLOYMENT_MS));
+  // A cancelled deployment has no time. A repeated command must not choose the one before it.
+  const cancelled = steps.filter(({ from, isCancellation, to }) => isCancellation && from === to);
+  const recent = steps.filter(({ application, deployedAtMs }) =>
+    cancelled.length > 0
+      ? cancelled.some((step) => step.application === application)
+      : deployedAtMs > Math.max(0, lastMs - DEPLOYMENT_MS),
+  );
   assertPossible(recent, request);
   const targets = new Map<string, number>();
   for (const { application, to } of recent)
@@ -125,6 +149,35 @@ function assertPossible(steps: readonly GroupStep[], { application, to }: Rollba
   throw new DecoraftError('InvalidArgument', message);
 }
 
+/**
+ * Waits while the groups build the indexes of the chosen releases. Returns the state of those builds if data blocks one,
+ * or if they show no progress within the time limit.
+ */
+async function awaitIndexes(
+  invocation: Invocation,
+  parts: readonly string[],
+  steps: readonly GroupStep[],
+): Promise<readonly string[]> {
+  const isChosen = ({ application, staged }: ApplicationRelease): boolean =>
+    steps.some((step) => step.application === application && step.to === staged?.release);
+  let progress = { text: '', atMs: 0 };
+  let reportMs = 0;
+  for (; ; await sleep(systemClock, POLL_MS)) {
+    const waiting: ApplicationRelease[] = [];
+    await visit(invocation, parts, async (admin) => {
+      waiting.push(...(await admin.survey()).view.applications.filter(isChosen));
+    });
+    const lines = waiting.flatMap(describeStaged).map(escapeControls);
+    const nowMs = systemClock.monotonicMs();
+    if (lines.join() !== progress.text) progress = { text: lines.join(), atMs: nowMs };
+    if (waiting.length === 0 || waiting.some(isBlocked) || nowMs - progress.atMs >= invocation.timeoutMs)
+      return lines;
+    if (nowMs < reportMs) continue;
+    for (const line of lines) invocation.terminal.printError(line);
+    reportMs = nowMs + REPORT_INTERVAL_MS;
+  }
+}
+
 /** Waits until each running member of a group has a snapshot after the switch, from which the previous build starts. */
 async function awaitMembers(
   admin: ClusterAdmin,
@@ -139,9 +192,11 @@ async function awaitMembers(
   await waitUntilSaved(admin, invocation, what, hasSwitched);
 }
 
-function describeStep({ application, deployedAtMs, from, group, notes, to }: GroupStep): readonly string[] {
+function describeStep(step: GroupStep): readonly string[] {
+  const { application, deployedAtMs, from, group, isCancellation, notes, to } = step;
   const name = qualify(group, application);
   if (from === to) return [`${name}: already runs release ${to}`];
+  if (isCancellation) return [`${name}: cancels its switch to release ${from}, and keeps release ${to}`];
   const deployed = deployedAtMs > 0 ? ` (last deployment ${new Date(deployedAtMs).toISOString()})` : '';
   return [`${name}: release ${from} → ${to}${deployed}`, ...notes.map((note) => `  ${note}`)];
 }

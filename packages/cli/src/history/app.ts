@@ -67,6 +67,12 @@ export async function loadApp(given: string | undefined, cwd: string, signal: Ab
   }
 }
 
+/** Returns a function that calls {@link loadApp} once, at its first call. */
+export function createAppLoader(...args: Parameters<typeof loadApp>): () => Promise<Program> {
+  let loading: Promise<Program> | undefined;
+  return () => (loading ??= loadApp(...args));
+}
+
 /** Imports a package of the user's project. */
 export async function importFrom(path: string, specifier: string): Promise<unknown> {
   let resolved: string;

@@ -24,7 +24,7 @@ import {
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
 import { EXIT, type ExitCode, parseText } from '../command.js';
 import { formatCount, formatNumber } from '../output.js';
-import { loadApp } from './app.js';
+import { createAppLoader, loadApp } from './app.js';
 import { findVictims, type VictimFlags } from './repair/find-victims.js';
 import { findDifference } from './compare-builds.js';
 import {
@@ -128,10 +128,11 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
   async run(invocation) {
     const { options, terminal } = invocation;
     if (options.candidate ?? options.keys ?? options.save) return findVictims(invocation);
-    const spans = await findSpans(invocation);
+    const getProgram = createAppLoader(options.app, terminal.cwd, invocation.signal);
+    const spans = await findSpans(invocation, getProgram);
     await warnOfErasures(invocation, spans);
     if (options.ignoreHashes) terminal.printError(UNCOMPARED_RESULTS);
-    const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
+    const run = { ...invocation, program: await getProgram() };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
     if (options.get) {
       const value = await get(run, spans, options.group ?? DEFAULT_GROUP, options.get);

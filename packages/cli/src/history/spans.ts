@@ -6,11 +6,12 @@ import {
   locate,
   type MachineRelease,
   openSource,
+  type Program,
   selectAll,
   type Selection,
   type Span,
 } from 'decoraft/internal/replay';
-import type { Invocation } from './history-command.js';
+import { type Invocation, withReplay } from './history-command.js';
 
 export interface SpanFlags extends Selection {
   readonly from?: Date | number | MachineRelease | undefined;
@@ -23,11 +24,11 @@ export interface ClusterSpan extends Span {
 }
 
 /** Returns one span for each chain that the options select. */
-export async function findSpans({
-  from: name,
-  options,
-  signal,
-}: Invocation<SpanFlags>): Promise<readonly ClusterSpan[]> {
+export async function findSpans(
+  invocation: Invocation<SpanFlags>,
+  getProgram: () => Promise<Program>,
+): Promise<readonly ClusterSpan[]> {
+  const { from: name, options, signal } = invocation;
   const { from: given = 0, show: shown } = options;
   const source = await openSource(name, { signal });
   const wanted = options.group ?? (options.get && DEFAULT_GROUP);
@@ -37,7 +38,12 @@ export async function findSpans({
     : selectAll(source, { ...options, before: shown }, []));
   const all = [...selected.values()];
   const chains = all.flatMap(({ history }) => history.chains);
-  const from = typeof given === 'number' || given instanceof Date ? given : await findSwitch(chains, given);
+  const from =
+    typeof given === 'number' || given instanceof Date
+      ? given
+      : await findSwitch(chains, given, async (chain, work) =>
+          withReplay(invocation, await getProgram(), { chain, ignoresDigests: true }, work),
+        );
   const parts = all.filter(
     ({ position }) => getRootGroup(position.chain.group) === getRootGroup(wanted ?? DEFAULT_GROUP),
   );

@@ -47,8 +47,14 @@ function RollbackDialog({
   );
 }
 
-function renderStep({ application, from, notes, refusal, to }: RollbackStep) {
+function renderStep({ application, from, isCancellation, notes, refusal, to }: RollbackStep) {
   if (refusal !== undefined) return <p class="bad">{refusal}</p>;
+  if (isCancellation && from !== to)
+    return (
+      <p>
+        <code>{application}</code> cancels its switch to release {from}, and keeps release {to}.
+      </p>
+    );
   return (
     <p>
       <code>{application}</code> {from === to ? 'already runs' : `switches from release ${from} to`} release{' '}

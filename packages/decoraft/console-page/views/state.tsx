@@ -163,8 +163,10 @@ export function Timers({ cluster, group, service }: ViewProps) {
   );
 }
 
-function renderUpgrade({ blockedBy, failure, rolledBackFrom, running, waiting }: VersionRecord) {
+function renderUpgrade({ blockedBy, failure, rolledBackFrom, running, staged, waiting }: VersionRecord) {
   if (failure) return <Badge tone="bad">switch failed</Badge>;
+  if (staged?.isBlocked) return <Badge tone="bad">blocked by data</Badge>;
+  if (staged) return <Badge tone="warn">builds indexes</Badge>;
   if (waiting)
     return <Badge tone="warn">{blockedBy.length > 0 ? `waits for ${blockedBy.join(', ')}` : 'held'}</Badge>;
   if (rolledBackFrom) return <Badge tone="warn">rolled back from release {rolledBackFrom}</Badge>;
@@ -219,6 +221,7 @@ export function Versions({ cluster, group, service }: ViewProps) {
             </p>
           ),
       )}
+      {applications?.map(({ staged }) => staged && <pre>{staged.lines.join('\n')}</pre>)}
       {applications && (
         <div class="toolbar">
           <button onClick={() => setVerb(offered)}>{offered} upgrades…</button>

@@ -3,7 +3,9 @@ import { DASHBOARD_SERVICE, findDashboard } from '../dashboard/index.js';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
 import {
   DIFFERING_STATES,
+  describeStaged,
   FAILING_SNAPSHOTS,
+  isBlocked,
   type BackupState,
   type Call,
   type EditableValue,
@@ -234,13 +236,14 @@ export class ConsoleService extends RpcService {
     }));
     const applications = Array.from(groupByApplication(machines), ([name, own]) => {
       const pending = pendingUpgrades.find(({ application }) => application === name);
-      const { failure, release, rolledBackFrom } =
-        running.find(({ application }) => application === name) ?? {};
+      const active = running.find(({ application }) => application === name);
+      const { failure, release, rolledBackFrom, staged } = active ?? {};
       return {
         name,
         machines: own.map((machine) => machine.name).toSorted(),
         running: release,
-        waiting: pending?.release ?? failure?.release,
+        waiting: pending?.release ?? staged?.release ?? failure?.release,
+        staged: active?.staged && { isBlocked: isBlocked(active), lines: describeStaged(active) },
         blockedBy: pending?.members.map(getNodeName) ?? [],
         failure: failure && `${failure.machine}: ${failure.reason}`,
         rolledBackFrom,

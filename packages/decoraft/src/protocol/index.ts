@@ -388,4 +388,5 @@ export {
   type StrandedReport,
   type StrandedRequest,
 } from './rollbacks.js';
+export { describeStaged, isBlocked } from './staged-text.js';
 export { readMany } from './read-many.js';

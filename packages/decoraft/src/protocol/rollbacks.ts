@@ -19,9 +19,11 @@ export interface RollbackRequest {
 /** The switch of all machines of one application. */
 export interface RollbackStep {
   readonly application: string;
-  /** The numbers of the active release and of the requested one. Equal if there is nothing left to do. */
+  /** The numbers of the active or staged release, and of the requested one. Equal if there is nothing left to do. */
   readonly from: number;
   readonly to: number;
+  /** Whether the group keeps its running release, because the switch to another is cancelled, now or earlier. */
+  readonly isCancellation: boolean;
   /** The log time at which the group switched to the newest release, in milliseconds since 1970; 0 if it began with it. */
   readonly deployedAtMs: number;
   /** The consequences that the operator should read first. Most begin with the name of a machine. */

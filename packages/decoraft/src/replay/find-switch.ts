@@ -1,7 +1,14 @@
 import { DecoraftError } from '../base/index.js';
-import { decodeTimestampedProposal, isChildGroup, type MachineId } from '../protocol/index.js';
+import {
+  decodeTimestampedProposal,
+  INDEX_PART,
+  isChildGroup,
+  isTableIndexPart,
+  type MachineId,
+} from '../protocol/index.js';
 import { toActivatedOperations } from '../state-machine/index.js';
-import type { Chain } from './history.js';
+import { type Chain, findStart } from './history.js';
+import type { Replay } from './replay.js';
 
 export interface MachineRelease {
   /** The name of a machine, or of its application. */
@@ -9,17 +16,37 @@ export interface MachineRelease {
   readonly release: number;
 }
 
+/** Opens a replay of a chain, and closes it after `work`. */
+type UseReplay = (chain: Chain, work: (replay: Replay) => Promise<number>) => Promise<number>;
+
+/** The entry at which a group has agreed on the release of a machine. */
+interface Agreement {
+  readonly machine: MachineId;
+  readonly index: number;
+  readonly timeMs: number;
+  /** If so, the group may have switched much later, or never. */
+  readonly hasIndexes: boolean;
+}
+
 /**
- * Returns the log time at which the first group switched to a release. Reads the entries, but runs none.
+ * Returns the log time at which the first group switched to a release. Only runs entries if that release has indexes.
  *
  * @throws DecoraftError `NotFound`
  */
-export async function findSwitch(chains: readonly Chain[], wanted: MachineRelease): Promise<Date> {
+export async function findSwitch(
+  chains: readonly Chain[],
+  wanted: MachineRelease,
+  useReplay: UseReplay,
+): Promise<Date> {
   let firstMs = Infinity;
   // A new part activates the current release too, which may be long after the switch.
   let isInRoot = false;
   for (const chain of chains) {
-    const timeMs = await scan(chain, wanted, isChildGroup(chain.group) ? firstMs : Infinity);
+    const agreement = await scan(chain, wanted, isChildGroup(chain.group) ? firstMs : Infinity);
+    if (!agreement) continue;
+    const timeMs = agreement.hasIndexes
+      ? await useReplay(chain, (replay) => runToSwitch(replay, chain, agreement, wanted.release))
+      : agreement.timeMs;
     isInRoot ||= timeMs < Infinity && !isChildGroup(chain.group);
     firstMs = Math.min(firstMs, timeMs);
   }
@@ -28,23 +55,45 @@ export async function findSwitch(chains: readonly Chain[], wanted: MachineReleas
   throw new DecoraftError('NotFound', `${problem}; check the name and number, or pass a time or an index`);
 }
 
-/** Returns Infinity if the chain has no such switch up to `limitMs`. */
-async function scan(chain: Chain, { machine, release }: MachineRelease, limitMs: number): Promise<number> {
+/** Returns the log time of the switch, or Infinity. */
+async function runToSwitch(
+  replay: Replay,
+  chain: Chain,
+  { index, machine }: Agreement,
+  release: number,
+): Promise<number> {
+  const { replica } = replay;
+  await replay.startAt(findStart(chain, index - 1));
+  await replay.runTo(index - 1);
+  for await (const _ of replay.run(chain.end.index))
+    if (replica.machines.activations.of(machine)?.release === release) return replica.time;
+  return Infinity;
+}
+
+/** Returns `undefined` if the chain has no such agreement up to `limitMs`. */
+async function scan(
+  chain: Chain,
+  { machine, release }: MachineRelease,
+  limitMs: number,
+): Promise<Agreement | undefined> {
   // The machine may have received its name only after the switch.
-  const switchTimes = new Map<MachineId, number>();
+  const agreements = new Map<MachineId, Agreement>();
   for await (const entries of chain.entries(chain.starts[0].index + 1, chain.end.index)) {
-    for (const { data, kind } of entries) {
+    for (const { data, index, kind } of entries) {
       if (kind !== 'normal' || data.length === 0) continue;
       const { proposal, time } = decodeTimestampedProposal(data);
-      if (time > limitMs) return Infinity;
+      if (time > limitMs) return undefined;
       if (proposal.kind !== 'agree-machines') continue;
-      for (const definition of proposal.machines) {
-        const { machine: id } = definition;
-        const { application, name, names = [name], release: own } = toActivatedOperations(definition);
-        if (own === release && !switchTimes.has(id)) switchTimes.set(id, time);
-        if ([application, ...names].includes(machine) && switchTimes.has(id)) return switchTimes.get(id)!;
+      const tables = proposal.machines.map(toActivatedOperations);
+      const parts = tables.flatMap(({ code }) => Object.keys(code?.fingerprint ?? {}));
+      const hasIndexes = parts.some((part) => part.startsWith(INDEX_PART) || isTableIndexPart(part));
+      for (const { activated, application, name, names = [name], release: own } of tables) {
+        const { machine: id } = activated;
+        if (own === release && !agreements.has(id))
+          agreements.set(id, { machine: id, index, timeMs: time, hasIndexes });
+        if ([application, ...names].includes(machine) && agreements.has(id)) return agreements.get(id);
       }
     }
   }
-  return Infinity;
+  return undefined;
 }

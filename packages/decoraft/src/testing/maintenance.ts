@@ -4,6 +4,7 @@ import { shuffled } from './faults/fault.js';
 import type { FaultKind } from './faults/weights.js';
 import type { Undo } from './network.js';
 import type { Operator } from './operator.js';
+import type { Replica } from '../state-machine/index.js';
 import type { Deployment } from './options.js';
 import type { Progress } from './progress.js';
 import { choose } from './scheduler.js';
@@ -100,6 +101,8 @@ export class Maintenance {
     const endMs = world.nowMs + DEPLOYED_MS;
     world.after(DEPLOYED_MS, 'limit', () => undefined);
     await until(() => world.nowMs >= endMs);
+    // The next deployment would replace this one.
+    await until(() => !isBuildingIndexes(cluster.leader?.raft?.replica));
   }
 
   async #handOver(): Promise<void> {
@@ -223,4 +226,11 @@ export class Maintenance {
   #note(what: string): void {
     this.#options.world.scheduler.note('world', 'maintenance', what);
   }
+}
+
+function isBuildingIndexes(replica: Replica | undefined): boolean {
+  if (!replica?.machines.staged.all.length) return false;
+  return replica.upgrades
+    .listReleases()
+    .some(({ staged }) => staged?.indexes.some(({ pending }) => pending > 0));
 }

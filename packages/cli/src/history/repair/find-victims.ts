@@ -3,7 +3,7 @@ import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/intern
 import type { Chain, CorrectedReplay, Program } from 'decoraft/internal/replay';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { formatCount, formatNumber } from '../../output.js';
-import { loadApp } from '../app.js';
+import { createAppLoader } from '../app.js';
 import { type Invocation, parseRelease } from '../history-command.js';
 import { type ClusterSpan, findSpans, type SpanFlags } from '../spans.js';
 import { type PlannedGroup, readPlan, type Victim, writePlan } from './plan.js';
@@ -30,11 +30,12 @@ export async function findVictims(invocation: Invocation<VictimFlags>): Promise<
   const { app, cluster, json, save } = options;
   const candidate = options.candidate === true ? [] : options.candidate;
   const keys = options.keys && new Set(options.keys.flatMap((text) => expandKeys(text, terminal.cwd)));
+  const getProgram = createAppLoader(app, terminal.cwd, signal);
   // This refuses a moment that the source lacks. As the beginning of a replay, it would stand for the oldest
   // state.
-  if (!candidate) await findSpans(invocation);
-  const spans = await findSpans({ ...invocation, options: selectEntries(options) });
-  const search = { program: await loadApp(app, terminal.cwd, signal), candidate, keys };
+  if (!candidate) await findSpans(invocation, getProgram);
+  const spans = await findSpans({ ...invocation, options: selectEntries(options) }, getProgram);
+  const search = { program: await getProgram(), candidate, keys };
   const groups: PlannedGroup[] = [];
   for (const root of spans.filter(({ chain }) => !isChildGroup(chain.group))) {
     const parts = spans.filter(({ chain }) => getRootGroup(chain.group) === root.chain.group);

@@ -72,7 +72,7 @@ export class GroupRepair {
     const { history, plan, planned } = this.#options;
     const keys = new Set(this.#listChanged().map(({ name }) => name));
     if (keys.size === 0) return;
-    const program = await loadApp(plan.app, history.terminal.cwd, history.signal);
+    const program = await this.#loadProgram();
     const spans = await this.#readSource();
     const root = spans.find(({ chain }) => chain.group === planned.group)!.chain;
     await withCorrectedReplay(history, { program, candidate: plan.candidate, keys }, root, async (replay) => {
@@ -127,10 +127,18 @@ export class GroupRepair {
       if (planned.linkedSet === undefined || !openSets.has(planned.linkedSet)) planned.isDone = true;
   }
 
+  #loadProgram() {
+    const { history, plan } = this.#options;
+    return loadApp(plan.app, history.terminal.cwd, history.signal);
+  }
+
   /** Returns the source as it is now, from the same entries on as in the plan. */
   async #readSource(): Promise<readonly Span[]> {
     const { history, plan, planned } = this.#options;
-    const all = await findSpans({ ...history, options: { cluster: plan.cluster, group: planned.group } });
+    const all = await findSpans(
+      { ...history, options: { cluster: plan.cluster, group: planned.group } },
+      () => this.#loadProgram(),
+    );
     return all.flatMap((span) => {
       const after = planned.beginnings[span.chain.group] ?? span.after;
       if (after < span.after)

@@ -61,13 +61,14 @@ type ReportedCall = { session?: number | undefined; args: string; timeMs: number
 type Resource = "time" | "memory" | "stack"
 type RollbackRequest = { application?: string | undefined; to?: number | "newest" | undefined;
   isDryRun?: boolean | undefined }
-type RollbackStep = { application: string; from: number; to: number; deployedAtMs: number; notes: string[];
-  refusal?: string | undefined }
+type RollbackStep = { application: string; from: number; to: number; isCancellation: boolean;
+  deployedAtMs: number; notes: string[]; refusal?: string | undefined }
 type TimerList = { count: number; nowMs: number; next: CallRecord[]; machines: { name: string;
   isPaused: boolean }[] }
 type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
   silentMembers: string[]; waitedMs: number }
 type VersionList = { isHeld: boolean; applications: VersionRecord[] }
 type VersionRecord = { rolledBackFrom: number | undefined; name: string; machines: string[]; failure: string |
-  undefined; running: number | undefined; waiting: number | undefined; blockedBy: string[] }
+  undefined; running: number | undefined; waiting: number | undefined; staged: { isBlocked: boolean;
+  lines: string[] } | undefined; blockedBy: string[] }
 `;

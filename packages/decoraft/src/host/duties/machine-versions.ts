@@ -11,6 +11,7 @@ import {
   type Call,
   DEFAULT_GROUP,
   groupServiceName,
+  isBlocked,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -163,6 +164,10 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 
   waits(node: RaftNode): readonly Wait[] {
+    return [...this.#listWaitsForMembers(node), ...listWaitsForIndexes(node)];
+  }
+
+  #listWaitsForMembers(node: RaftNode): readonly Wait[] {
     return [...groupByApplication(this.#waiting).values()].flatMap(([pending]) => {
       const { members } = pending;
       const subject = describePending(pending, node);
@@ -405,6 +410,21 @@ export class MachineUpgradeCoordinator implements Duty {
     }
     this.#resetRetry();
   }
+}
+
+/** Any client can read a wait, so it names no key. */
+function listWaitsForIndexes({ replica }: RaftNode): readonly Wait[] {
+  if (replica.machines.staged.all.length === 0) return [];
+  return replica.upgrades.listReleases().flatMap(({ application, staged }) => {
+    if (!staged) return [];
+    const subject = `release ${staged.release} of ${application}`;
+    return {
+      what: isBlocked({ staged })
+        ? `a correction of the data that blocks ${subject}`
+        : `the indexes of ${subject}`,
+      details: 'see `decoraft status`, or Versions in the console',
+    };
+  });
 }
 
 function describePending(

@@ -162,7 +162,8 @@ export class ClusterAdmin {
 
   /**
    * Switches an application in this group back to an earlier release, at one entry and without a deployment. It stays
-   * there until another release is on all members. The parts of a split group follow a moment later.
+   * there until another release is on all members. The parts of a split group follow a moment later. If the earlier
+   * release needs indexes, this returns before they are built, and the switch follows. Cancels a staged release.
    *
    * @returns One step for each selected application; none if the group has no such application, or no deployment.
    * @throws DecoraftError `NotFound` for an unknown release; `InvalidArgument` with the `refusal` of a step, such as

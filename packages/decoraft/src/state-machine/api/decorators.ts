@@ -83,8 +83,8 @@ export type SubscriptionOptions = OperationOptions;
 export interface IndexConstraints {
   /**
    * If true, no two entities or rows may have the same key. A command that would take the key of another fails with
-   * `AlreadyExists`, whose `data.indexName` names the index. While such an index is being built, commands that
-   * add a key fail with `Unavailable`. Duplicates from before stay, and are reported.
+   * `AlreadyExists`, whose `data.indexName` names the index. Duplicates from before the index stop the switch to its
+   * release, and `decoraft status` lists them.
    *
    * As in PostgreSQL, a key with a `null` part collides with no other.
    */
@@ -162,8 +162,8 @@ export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
 /**
  * A method of an entity that returns its entry in a sorted list of all entities, or `undefined` to leave it out.
  * It runs at the end of every command, and can only read the state. If it throws, or its key or value is invalid,
- * the command fails with `CommandRejected`. A new or changed index is built in the background. To list an entity
- * several times, as under each of its tags, return `{ keys, value }`.
+ * the command fails with `CommandRejected`. A new or changed index is built while the old release serves. To list an
+ * entity several times, as under each of its tags, return `{ keys, value }`.
  *
  * @example
  * ```ts

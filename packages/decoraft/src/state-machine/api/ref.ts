@@ -77,8 +77,8 @@ export interface Ref extends CreateRef {
  *   If the name is a constant that the group lacks, a node warns at its start.
  * @returns Methods that throw what a client would receive: `CommandRejected` for an error of the receiver, and
  *   `PermissionDenied`. They throw `InvalidArgument` above a limit, outside of the partition, for a command in a
- *   query, and for a command of an entity whose own command is still running. They throw `Unavailable` while an index
- *   is being built, or while the active release of the receiver does not fit the caller. No query can catch that
+ *   query, and for a command of an entity whose own command is still running. They throw `Unavailable` while
+ *   the active release of the receiver does not fit the caller. No query can catch that
  *   error, and live queries, timers and messages wait.
  * @example
  * ```ts

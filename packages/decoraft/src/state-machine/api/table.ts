@@ -82,8 +82,7 @@ export interface TableIndex<Key, Value> {
   /**
    * Like {@link Table.range}, sorted by `indexKey` and then by `key`.
    *
-   * @throws DecoraftError Also `Unavailable` while the index is being built after a release. Timers, messages
-   *   and `sessionEnded()` wait for it. `Internal` if a stored row cannot be migrated or indexed.
+   * @throws DecoraftError Also `Internal` if a stored row cannot be migrated.
    */
   range(range: TableIndexRange<Key>): { indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }[];
   /** Like {@link Table.page}, in the order and with the errors of {@link range}. */

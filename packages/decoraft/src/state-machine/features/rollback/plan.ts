@@ -154,7 +154,15 @@ function planSwitch(
   target: DeployedRelease,
 ): PlannedSwitch {
   const { active, deployedAtMs, name, tables } = application;
-  const unchanged = { application: name, from: active.release, to: active.release, deployedAtMs, notes: [] };
+  const isCancellation = target === active ? application.isCancelled : target.release === tables[0]!.release;
+  const unchanged = {
+    application: name,
+    isCancellation,
+    from: active.release,
+    to: active.release,
+    deployedAtMs,
+    notes: [],
+  };
   const refuse = (refusal: string) => ({ definitions: [], step: { ...unchanged, refusal } });
   if (target === active) return { definitions: [], step: unchanged };
 
