@@ -1,7 +1,9 @@
+import { isBuilding } from 'decoraft/internal/protocol';
 import { isExpected, type WorkloadContext } from 'decoraft/internal/testing';
 import { check, type Part, type User, isAboveLimit } from './feature.js';
 
 const FEATURES_PER_ROUND = 2.5;
+const NEAR_DEADLINE_MS = 9_000;
 const POLL_MS = 500;
 /** A live query stays on a node that has lost its power until the keep-alive of the connection fails. */
 const SETTLE_MS = 30_000;
@@ -56,9 +58,13 @@ export class Clients {
 
 /** Ignores the errors that faults may cause. */
 export async function excuse(work: () => unknown): Promise<void> {
+  const startMs = performance.now();
   try {
     await work();
   } catch (thrown) {
+    // Faults may keep the parts of a split group on different releases until the deadline of a call.
+    const hasTimedOut = performance.now() - startMs >= NEAR_DEADLINE_MS;
+    check(!isBuilding(thrown) || hasTimedOut, 'indexes-stay-available', String(thrown));
     if (!isExpected(thrown) && !isAboveLimit(thrown)) throw thrown;
   }
 }

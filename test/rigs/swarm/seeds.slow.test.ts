@@ -139,6 +139,23 @@ test('a deployment with a failing migration switches no class', async () => {
   expect(counts['linked-rollbacks.failed-migration']).toBe(1);
 });
 
+test('indexes stay complete while their builds are blocked, cancelled and rolled back', async () => {
+  const focus =
+    'builds buildAtMs=1000 migrateAtMs=5000 cancelShare=0.3 nodes=1 clients=3 thinkMs=80 durationMs=5000';
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const situations = ['staged', 'blocked', 'cancelled', 'staged-rollback'];
+  expect(situations.filter((name) => !counts[`builds.${name}`])).toEqual([]);
+});
+
+test.each(seeds(1))('builds of indexes survive splits and restores: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(
+    seed,
+    'builds backups splits nodes=4 maxSplits=1 durationMs=6000',
+    'kill transfer snapshot',
+  ),
+);
+
 test('repairs, erasures and rollbacks keep linked entities together', async () => {
   const focus = 'transactions repairs erasures linked-rollbacks nodes=1 clients=2 thinkMs=80 durationMs=2000';
   const { counts, violation } = await new Swarm(1, focus).run();

@@ -3,6 +3,7 @@ import type { Feature } from '../feature.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
 import { barriers } from './barriers.js';
+import { builds } from './builds.js';
 import { containment } from './containment.js';
 import { damage } from './damage.js';
 import { deadLetters } from './dead-letters.js';
@@ -102,6 +103,7 @@ export const FEATURES: readonly Feature[] = [
   versions,
   rollbacks,
   linkedRollbacks,
+  builds,
   backups,
 ];
 

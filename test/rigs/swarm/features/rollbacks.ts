@@ -1,4 +1,4 @@
-import { machineId } from 'decoraft/internal/protocol';
+import { machineId, type RollbackStep } from 'decoraft/internal/protocol';
 import { planRollback } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -71,20 +71,28 @@ function listActive(stage: Stage) {
   );
 }
 
-/** Rolls a machine back to its previous release, or forward to the newest. */
-export function switchRelease(stage: Stage, machine: string, to: 'newest' | undefined): void {
+/** Rolls a machine back to its previous release, or forward to the newest. Returns the step, if there is one. */
+export function switchRelease(
+  stage: Stage,
+  machine: string,
+  to: 'newest' | undefined,
+): RollbackStep | undefined {
+  let requested: RollbackStep | undefined;
   for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
     if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(machine))) continue;
     const { definitions, step } = planRollback(replica, { application: machine, to })[0]!;
     if (step.from === step.to) continue;
+    requested = step;
+    const { release } = replica.machines.activations.of(machineId(machine))!;
     const { proposer } = groupStatus.node!;
     stage.operator.request(stage.cluster.node(id)!, 'rollback', async () =>
       proposer.proposeOwn({
         kind: 'agree-machines',
         onlyFirst: false,
         machines: definitions,
-        replaces: [step.from],
+        replaces: [release],
       }),
     );
   }
+  return requested;
 }
