@@ -7,6 +7,7 @@ const ISOLATED =
 export const DRILLS = {
   'bad-release': ['a bad release under load, and its repair', `${TSX} test/rigs/drills/bad-release.ts`],
   blackbox: ['16 clients behind faulty proxies', 'node scripts/blackbox.mjs'],
+  changes: ['five changes of the data while users work', `${TSX} test/rigs/drills/changes.ts`],
   checkouts: ['workflows against a faulty payment server', `${TSX} test/rigs/drills/checkouts.ts`],
   crash: ['processes that are killed under load', 'node scripts/crash.mjs'],
   crowd: ['1,000 users online, during a deployment and a crash', `${TSX} test/rigs/drills/crowd.ts`],

@@ -34,6 +34,7 @@ const PARTS = {
     'npm run drill -- overload http',
     `npm run drill -- overload --seconds ${size(10, 60)} command query index live service`,
     `npm run drill -- bad-release --accounts ${size(3_000, 100_000)}`,
+    `npm run drill -- changes --issues ${size(3_000, 50_000)}`,
     `npm run drill -- checkouts ${size('--checkouts 500 --buyers 20', '--checkouts 10000')}`,
     `npm run drill -- crowd --users ${size(200, 1_000)}`,
     `npm run drill -- disk --every ${size(8, 1)}`,
