@@ -3,10 +3,10 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { connect } from 'decoraft/client';
-import { expect, it, onTestFinished } from 'vitest';
+import { connect, type IndexPage } from 'decoraft/client';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { PAGES, savedFiles } from '../support/documentation.js';
-import { freePeers } from '../support/node-process.js';
+import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { Project } from './project.js';
 
 const MIGRATIONS = 'docs/guide/migrations.md';
@@ -51,6 +51,69 @@ it(
     ]);
   },
 );
+
+it('the five changes of the guide on migrations keep the data of a node', { tags: 'long' }, async () => {
+  const machine = 'src/tracker.machine.ts';
+  const peers = await freePeers(['a']);
+  const project = new Project({
+    'package.json': '{ "name": "tracker", "type": "module" }',
+    [machine]: readBlocks(MIGRATIONS, 'ts').at(-1)!,
+    'node.ts': `import { startNode } from 'decoraft/server';
+      import { machines } from './src/generated/server.js';
+      await startNode({ id: 'a', dataDir: process.argv[3], peers: ${JSON.stringify(peers)}, machines });`,
+  });
+  const node = new NodeProcess('a', project.path('data'), peers, {
+    program: [project.path('dist/app/node.js')],
+  });
+  vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
+  onTestFinished(async () => {
+    await node.kill();
+    vi.unstubAllEnvs();
+    project.remove();
+  });
+  const [fill, reorder, unique, move, remove] = readBlocks(MIGRATIONS, 'diff');
+  const [rename, moveAll, removeTenant] = readBlocks(MIGRATIONS, 'sh').slice(-3);
+  const [announcement, duplicates] = readBlocks(MIGRATIONS, 'text').slice(-2);
+  const awaitStatus = (text: string) =>
+    until(text, async () => (await project.decoraft('status')).includes(text));
+  async function deploy(diff: string | undefined, status: string): Promise<string> {
+    for (const hunk of diff?.split('@@\n') ?? [])
+      project.replace(machine, hunk.replaceAll(/^\+.*\n|^./gm, ''), hunk.replaceAll(/^-.*\n|^./gm, ''));
+    const output = await project.decoraft('release');
+    await node.kill('SIGTERM');
+    await project.bundle('node.ts', 'app');
+    node.start();
+    await node.whenReady();
+    await awaitStatus(status);
+    return output;
+  }
+  async function listKeys(): Promise<string> {
+    const page = JSON.parse(await project.decoraft('get issues.byBoard {"limit":9}')) as IndexPage;
+    return page.items.map(({ key }) => String(key)).join(' ');
+  }
+
+  await deploy(undefined, 'runs release 1');
+  await project.decoraft('call tenants.addBoard acme web');
+  for (const days of [1, 2]) await project.decoraft(`call boards.addIssue acme/web Crash ${days}`);
+  await project.decoraft('call issues.setDue acme/web/1 Monday');
+  expect(await deploy(fill, 'runs release 2')).not.toContain('byBoard');
+  expect(await deploy(reorder, 'runs release 3')).toContain(announcement);
+  expect(await listKeys()).toBe('acme/web,-16 acme/web,-8');
+  await deploy(unique, duplicates!);
+  await runShell(project, rename!);
+  await awaitStatus('runs release 4');
+  await deploy(move, 'runs release 5');
+  expect(await project.decoraft('get issues.getDue acme/web/1')).toBe('Monday\n');
+  await runShell(project, moveAll!);
+  for (const query of ['issues.getDue', 'plans.getDate'])
+    expect(await project.decoraft(`get ${query} acme/web/1`)).toBe('Monday\n');
+  await deploy(remove, 'runs release 6');
+  await runShell(project, removeTenant!);
+  await expect.poll(listKeys).toBe('');
+  for (const line of ['get plans.getDate acme/web/1', 'call issues.rename acme/web/1 Late'])
+    expect(await project.decoraft(line, 1)).toContain('NotFound');
+  await runShell(project, 'node node_modules/typescript-7/bin/tsc --noEmit --skipLibCheck --types node');
+});
 
 it('the import of the guide is safe to repeat, also after a bad row', { tags: 'long' }, async () => {
   const project = new Project(Object.fromEntries(savedFiles(IMPORT)));
