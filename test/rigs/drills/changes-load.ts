@@ -2,7 +2,8 @@
 import { deepStrictEqual } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
 import type { PageRequest } from 'decoraft';
-import { type Cluster, createLiveList, type LiveList } from 'decoraft/client';
+import { type Cluster, createLiveList } from 'decoraft/client';
+import type { LiveList } from 'decoraft/internal/client';
 import { until } from '../../support/node-process.js';
 import { Caller } from '../swarm/feature.js';
 
