@@ -185,19 +185,17 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   name: word,
   position: fc.constant(position),
   documentation: fc.constant(undefined),
-  decorators: fc
-    .constantFrom('cmd', 'qry', 'sub')
-    .map((name) => [
-      {
-        name: name as 'cmd',
-        position,
-        consistency: none,
-        was: none,
-        internal: none,
-        creates: none,
-        admitsUsers: none,
-      },
-    ]),
+  decorators: fc.constantFrom('cmd', 'qry', 'sub').map((name) => [
+    {
+      name: name as 'cmd',
+      position,
+      consistency: none,
+      was: none,
+      internal: none,
+      creates: none,
+      admitsUsers: none,
+    },
+  ]),
   form: fc.constant('method' as const),
   traits: fc.constant([]),
   parameters: fc.uniqueArray(parameter, { maxLength: 4, selector: ({ name }) => name }),

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { createDataBrowser } from '../../packages/decoraft/src/dashboard/data-browser.js';
 import type { PageTable } from '../../packages/decoraft/src/dashboard/pages.js';
 import { EntityLog } from '../state-machine/entities/entity-log.js';
-import { Ranked, Score } from '../state-machine/indexes/scores.js';
+import { Score } from '../state-machine/indexes/scores.js';
 import { Customer } from '../state-machine/operator/generated/operations.js';
 import { defineMigration } from '../support/releases.js';
 

@@ -1,4 +1,4 @@
-import { isBuilding } from 'decoraft/internal/protocol';
+import { isNotReady } from 'decoraft/internal/protocol';
 import { isExpected, type WorkloadContext } from 'decoraft/internal/testing';
 import { check, type Part, type User, isAboveLimit } from './feature.js';
 
@@ -64,7 +64,7 @@ export async function excuse(work: () => unknown): Promise<void> {
   } catch (thrown) {
     // Faults may keep the parts of a split group on different releases until the deadline of a call.
     const hasTimedOut = performance.now() - startMs >= NEAR_DEADLINE_MS;
-    check(!isBuilding(thrown) || hasTimedOut, 'indexes-stay-available', String(thrown));
+    check(!isNotReady(thrown) || hasTimedOut, 'indexes-stay-available', String(thrown));
     if (!isExpected(thrown) && !isAboveLimit(thrown)) throw thrown;
   }
 }

@@ -64,7 +64,7 @@ it('a new index is built without a call, and its live page waits for that', asyn
     .subscribe(({ error, value }) => shown.push(error ?? value?.items.length));
   await expect(cluster.during(scores.ranking({ limit: 1 }))).rejects.toMatchObject({
     code: 'Unavailable',
-    data: { isBuilding: true },
+    data: { isNotReady: true },
   });
   await cluster.startNode('c');
   await cluster.until('the page arrives', () => shown.length > 0);

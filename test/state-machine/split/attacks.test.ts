@@ -1,5 +1,3 @@
-import { stableHash } from 'decoraft/internal/base';
-import { SUBSCRIPTIONS_MACHINE } from 'decoraft/internal/protocol';
 import { encodeValue } from 'decoraft/internal/rpc';
 import { findGrowth } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';

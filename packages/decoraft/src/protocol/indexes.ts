@@ -132,11 +132,12 @@ export function checkIndexRange(range: unknown, place: string): asserts range is
   checkSelection(place, range, RANGE_OPTIONS);
 }
 
-export function createBuildingError(problem: string): DecoraftError {
-  return new DecoraftError('Unavailable', `${problem}; retry later`, { data: { isBuilding: true } });
+/** The error of a read that only has to wait: for the switch to a release, or for the end of a split. */
+export function createNotReadyError(problem: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${problem}; retry later`, { data: { isNotReady: true } });
 }
 
-export const isBuilding = (thrown: unknown): boolean => getDetail(thrown, 'isBuilding') === true;
+export const isNotReady = (thrown: unknown): boolean => getDetail(thrown, 'isNotReady') === true;
 
 /** @throws DecoraftError `Unavailable` while the parts have different code. */
 export function mergePages(
@@ -145,7 +146,7 @@ export function mergePages(
   decode: (value: Uint8Array) => unknown,
 ): IndexPage {
   if (!haveSameIndex(parts))
-    throw createBuildingError('a change of the index has not reached all parts of the split group');
+    throw createNotReadyError('a change of the index has not reached all parts of the split group');
   const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
   const [end] = parts.flatMap((part) => part.end ?? []).toSorted(compare);
   const items = parts

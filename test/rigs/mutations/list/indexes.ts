@@ -182,7 +182,7 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a live page fails while its index is built',
     test: 'test/state-machine/indexes/cluster.test.ts',
     file: 'packages/decoraft/src/client/reads/live-pages.ts',
-    find: 'if (isBuilding(thrown))',
-    replace: 'if (isBuilding(undefined))',
+    find: 'if (isNotReady(thrown))',
+    replace: 'if (isNotReady(undefined))',
   },
 ];

@@ -118,14 +118,14 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a rule refuses all users during a build',
     test: BUILDS,
     file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'if (isBuilding(this.#failure)) throw this.#failure;',
+    find: 'if (isNotReady(this.#failure)) throw this.#failure;',
     replace: '',
   },
   {
     name: 'nested calls: a live join fails during a build',
     test: BUILDS,
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
-    find: 'else if (isBuilding(thrown)) watch.store.markStale();',
+    find: 'else if (isNotReady(thrown)) watch.store.markStale();',
     replace: '',
   },
   {

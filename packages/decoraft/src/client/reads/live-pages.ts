@@ -2,7 +2,7 @@ import { areEqualBytes, DecoraftError } from '../../base/index.js';
 import {
   type ChildGroup,
   type IndexRange,
-  isBuilding,
+  isNotReady,
   mergePages,
   type PartPage,
 } from '../../protocol/index.js';
@@ -79,7 +79,7 @@ export class LivePages implements RunningQuery {
     } catch (thrown) {
       this.#shown = undefined;
       // The nodes send the page when it is ready.
-      if (isBuilding(thrown)) this.#sink.markStale();
+      if (isNotReady(thrown)) this.#sink.markStale();
       else this.#sink.receive({ status: 'failed', error: DecoraftError.from(thrown) });
     }
   }

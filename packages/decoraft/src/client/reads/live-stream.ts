@@ -14,7 +14,7 @@ import {
 } from '../../base/index.js';
 import {
   applyDelta,
-  isBuilding,
+  isNotReady,
   type Call,
   type Consistency,
   decodeLiveOpening,
@@ -325,8 +325,8 @@ export class LiveStream {
       const moved = this.#router.follow(thrown, watch.call);
       if (moved) watch.call = moved;
       if (moved ?? watch.args.adapt(thrown)) this.#request(watch);
-      // The node sends the result when the index is ready.
-      else if (isBuilding(thrown)) watch.store.markStale();
+      // The node sends the result when it has one.
+      else if (isNotReady(thrown)) watch.store.markStale();
       else fail(watch.store, addOperationNames(thrown, watch.call));
     }
   }

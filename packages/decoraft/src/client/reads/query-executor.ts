@@ -12,10 +12,10 @@ import {
 import {
   type BatchResponse,
   CONSISTENCIES,
-  createBuildingError,
+  createNotReadyError,
   encodeQuery,
   GROUP_METHOD,
-  isBuilding,
+  isNotReady,
   isConsistency,
   isEntityMissing,
   MAX_BATCH_CALLS,
@@ -285,8 +285,8 @@ function settle(
 
 /** Returns `undefined` unless another node, or a later attempt, may have a result. */
 function toRefusal(error: DecoraftError): DecoraftError | undefined {
-  if (!isBuilding(error)) return needsOtherBuild(error) ? error : undefined;
-  return error.code === 'Unavailable' ? error : createBuildingError(getErrorMessageWithoutCode(error));
+  if (!isNotReady(error)) return needsOtherBuild(error) ? error : undefined;
+  return error.code === 'Unavailable' ? error : createNotReadyError(getErrorMessageWithoutCode(error));
 }
 
 function areEqual(one: CallOptions, other: CallOptions): boolean {

@@ -24,7 +24,7 @@ import {
   checkIndexRange,
   EntityMissing,
   type IndexRange,
-  isBuilding,
+  isNotReady,
   isIndex,
   LIST_KEYS,
   mergePages,
@@ -132,7 +132,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
    */
   get #isDoomed(): boolean {
     if (this.#failure === undefined) return false;
-    return isBuilding(this.#failure) || (this.#transaction !== undefined && !this.#frame.isInRule);
+    return isNotReady(this.#failure) || (this.#transaction !== undefined && !this.#frame.isInRule);
   }
 
   /** Lets the commands that are called from now on join a transaction. Must precede each run of its method. */
@@ -176,7 +176,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       this.#enter({ kind: 'access rule', machine, partition }, context, read),
     );
     // The rule cannot decide yet, even if it has caught this error.
-    if (isBuilding(this.#failure)) throw this.#failure;
+    if (isNotReady(this.#failure)) throw this.#failure;
     // Any other error of the rule's own calls has become a part of its verdict.
     this.#failure = earlierFailure;
     return getVerdict();

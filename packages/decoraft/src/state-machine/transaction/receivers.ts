@@ -1,7 +1,7 @@
 /** Finds the operations that `ref` names, in the active releases of their machines. */
 import { DecoraftError, NO_BYTES } from '../../base/index.js';
 import {
-  createBuildingError,
+  createNotReadyError,
   hasPartitions,
   isSystemMachine,
   isWorkflow,
@@ -83,7 +83,7 @@ export class Receivers {
     const problem = `the group runs no machine ${name}; check the name, and that all nodes register it`;
     if (!isLogged) refuseCall(problem);
     if (machines.find(hash)) machines.missedReceivers.add(hash);
-    throw createBuildingError(`ref: ${problem}`);
+    throw createNotReadyError(`ref: ${problem}`);
   }
 }
 
@@ -92,7 +92,7 @@ function assertSameRelease(caller: RegisteredMachine, receiver: RegisteredMachin
   const own = caller.table.code;
   const other = receiver.table.code;
   if (own?.application === undefined || own.application !== other?.application || own.id === other.id) return;
-  throw createBuildingError(
+  throw createNotReadyError(
     `ref: ${caller.name} and ${receiver.name} run different releases of ${own.application}; deploy one that has both`,
   );
 }

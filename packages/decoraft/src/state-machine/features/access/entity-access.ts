@@ -8,7 +8,7 @@
 import { createRefusal, DecoraftError, getActor, isTrusted, type Principal } from '../../../base/index.js';
 import {
   type Call,
-  isBuilding,
+  isNotReady,
   LIST_KEYS,
   type Operation,
   type SubscribeProposal,
@@ -112,7 +112,7 @@ export class EntityAccess implements Feature, Guard {
         ...this.#findRefused(entity),
       ]);
     } catch (thrown) {
-      if (thrown instanceof CallFailed || isBuilding(thrown))
+      if (thrown instanceof CallFailed || isNotReady(thrown))
         return [...this.#listSubscriptionsOfUsers(entity)];
       throw thrown;
     }

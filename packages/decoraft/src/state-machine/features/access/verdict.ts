@@ -16,7 +16,7 @@ import {
   type Principal,
   rethrowFault,
 } from '../../../base/index.js';
-import { findIndexPartition, isBuilding, isEntityMissing, type Operation } from '../../../protocol/index.js';
+import { findIndexPartition, isNotReady, isEntityMissing, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { FindObserver } from '../../replica/registry/machine-dispatcher.js';
@@ -34,7 +34,7 @@ export interface Refusal {
 /**
  * Returns `undefined` if the caller is admitted.
  *
- * @throws DecoraftError `Unavailable` if a rule reads an index that is being built.
+ * @throws DecoraftError `Unavailable` if a rule calls a class whose release is not active yet.
  */
 export function findRefusal(
   request: AccessRequest,
@@ -130,7 +130,7 @@ function runRule(
   } catch (thrown) {
     observer?.ended(true);
     rethrowFault(thrown);
-    if (isBuilding(thrown)) throw thrown;
+    if (isNotReady(thrown)) throw thrown;
     // Another text would show a stranger whether the entity exists that the rule has called.
     if (isEntityMissing(thrown)) return refusal;
     reportBug(machine, name, thrown);

@@ -11,7 +11,7 @@ import {
   type Call,
   EntityMissing,
   type IndexRange,
-  isBuilding,
+  isNotReady,
   isIndex,
   isReservedMachine,
   LIST_KEYS,
@@ -144,7 +144,7 @@ export class QueryRunner {
     // The data has the active contract, to which the client may still adapt.
     const { code, data } = DecoraftError.from(thrown);
     const problem = `${staged.name}.${operation.name} needs release ${staged.release}, which waits for its indexes`;
-    return new DecoraftError(code, problem, { data: { ...(data as object), isBuilding: true } });
+    return new DecoraftError(code, problem, { data: { ...(data as object), isNotReady: true } });
   }
 
   /** Runs access rules outside of a command or query. */
@@ -268,8 +268,8 @@ export class QueryRunner {
       try {
         return toKeptOutcome(this.#runMethod(query));
       } catch (thrown) {
-        // No read shows when an index is ready. So the result is not watched, and its caller repeats the query.
-        if (isBuilding(thrown)) throw thrown;
+        // No read shows when a release arrives. So the result is not watched, and its caller repeats the query.
+        if (isNotReady(thrown)) throw thrown;
         return toErrorOutcome(codec, addLineOfWrite(thrown));
       }
     };

@@ -1,7 +1,7 @@
 import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import {
   COUNT_PART,
-  createBuildingError,
+  createNotReadyError,
   findIndexPartition,
   getSlot,
   hasSlot,
@@ -150,7 +150,7 @@ export class MachineIndexes {
   open(name: string, where: string, changes = new RowChanges()): OpenIndex {
     const index = this.#active.all.find((each) => each.name === name);
     if (!index)
-      throw createBuildingError(`the index ${where} exists when the group has switched to its release`);
+      throw createNotReadyError(`the index ${where} exists when the group has switched to its release`);
     return new OpenIndex(changes.getDraft(this.#store), index, this.#table);
   }
 

@@ -1,7 +1,7 @@
 import { DecoraftError, type RowKey } from '../../../base/index.js';
 import {
   checkIndexRange,
-  createBuildingError,
+  createNotReadyError,
   findIndexPartition,
   type IndexRange,
   type OperationTable,
@@ -45,7 +45,7 @@ export class OpenIndex {
     const { id, name, place } = this.#index;
     const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
     if (range.count && !isOfOnePartition && ownership.isPurging)
-      throw createBuildingError(`the counts of ${place} still include the entities that a split has moved`);
+      throw createNotReadyError(`the counts of ${place} still include the entities that a split has moved`);
     checkIndexRange(range, place);
     const source: PageSource<PartItem> = {
       base: ENTRY + id,
