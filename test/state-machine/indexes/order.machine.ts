@@ -21,7 +21,7 @@ export class Order extends StateMachine {
     return { key: [this.customer, this.total] as const, value: this.notes };
   }
 
-  @index({ access: (caller, [status]) => caller.roles.includes(`sees-${status}`) }) forClerks() {
+  @index({ access: (caller, [status]) => caller.roles.includes(`sees-${status as Status}`) }) forClerks() {
     return { key: this.status };
   }
 

@@ -40,8 +40,8 @@ export const ROLLBACKS: readonly Mutation[] = [
     focus: 'savers',
     test: APPLICATION,
     file: `${SOURCE}/replica/upgrades.ts`,
-    find: 'return this.#fail(release, result, index);',
-    replace: 'this.#commit(release, prepared, index); return this.#fail(release, result, index);',
+    find: 'this.#fail(release, result, index);',
+    replace: 'this.#commit(release, prepared, index); this.#fail(release, result, index);',
   },
   {
     name: 'a class that is left over calls into another release',

@@ -37,7 +37,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../order.machine.ts': '31778dd6',
+    '../order.machine.ts': '72c1c6f6',
   },
 });
 export type Order = Source;

@@ -6,7 +6,7 @@ import { Guess, type OptimisticListener } from './guess.js';
  *
  * - `loading`: no result has arrived yet, or none since the user or the cluster has changed.
  * - `live`: a node has sent `value`, and will send its changes.
- * - `stale`: `value` is the last known one. The client is reconnecting, an index is being built, or the query has no
+ * - `stale`: `value` is the last known one. The client is reconnecting, a release is not active yet, or the query has no
  *   subscriber.
  * - `failed`: the query throws or is refused. It becomes `live` again when it succeeds.
  */

@@ -393,7 +393,8 @@ export class Upgrades {
       const result = yield* this.#options.calls.step(() => this.#prepare(machine));
       if (result.kind === 'failed') {
         for (const { runnable } of prepared) this.#machines.find(runnable.id)!.freeState(runnable);
-        return this.#fail(release, result, index);
+        this.#fail(release, result, index);
+        return;
       }
       prepared.push(result);
     }
