@@ -227,6 +227,12 @@ describe('a copy for which no other member has reported', () => {
     await expectHealed(PINNED, ['a', 'c']);
   });
 
+  it('expects no report from its recipient', async () => {
+    await copyUnchecked();
+    const { comparisons } = getNode('a').replica.checks;
+    expect(comparisons.find(comparisons.copies[0]!.index)?.voters).toEqual(['a', 'b']);
+  });
+
   it('is confirmed later, and then outvotes damage', async () => {
     await copyUnchecked();
     await cluster.pass(30_000, 50);
