@@ -67,7 +67,7 @@ joinRelease('contest', 2, NewScore, Judge);
 const createOld = () => ({ scores: entities(OldScore) });
 const createNew = () => ({ scores: entities(NewScore), judges: entities(Judge) });
 
-/** One step of a build covers 100 entities. */
+/** The first round of a build covers 100 entities. */
 const SCORE_COUNT = 250;
 
 function stage(): SharedLog {

@@ -206,11 +206,12 @@ export const VERSION_1 = {
 
   /** A command waits for at most one round. Its budget counts rows of tables, and a large row counts as several. */
   sweeps: {
-    slow: { budget: 40, intervalMs: 100 },
-    /** The pace for the build of an index, for the rows of tables, and for failed entities. */
-    fast: { budget: 200, intervalMs: 20 },
-    /** Visiting an entity counts as this many rows. */
-    instanceCost: 2,
+    /** Visiting an entity counts as `instanceCost` rows. */
+    slow: { budget: 40, instanceCost: 2, intervalMs: 100 },
+    /** For the rows of tables, for failed entities, and for the first round of a build, which ends most builds. */
+    fast: { budget: 200, instanceCost: 2, intervalMs: 20 },
+    /** For its later rounds. Each command waits for about one of them. */
+    build: { budget: 200, instanceCost: 7, intervalMs: 20 },
   },
 
   /** The limits of `ref`, for one command or query with all its nested calls. */

@@ -50,7 +50,7 @@ export class IndexBuilds {
   get nextDueMs(): number {
     let nextDueMs = Infinity;
     for (const build of this.#builds.values())
-      if (hasWork(build)) nextDueMs = Math.min(nextDueMs, build.dueMs);
+      if (build.changed.size > 0 || this.#hasTurn(build)) nextDueMs = Math.min(nextDueMs, build.dueMs);
     return nextDueMs;
   }
 
@@ -94,13 +94,14 @@ export class IndexBuilds {
     const { calls, entities, semantics, tables, time } = this.#core;
     const build = this.#builds.get(machine);
     if (!build) return;
-    const pace = semantics.sweeps.fast;
+    const isFirstRound = build.dueMs === 0;
+    const pace = isFirstRound ? semantics.sweeps.fast : semantics.sweeps.build;
     for (const key of build.changed) {
       yield* calls.step(() => entities.stores.get(machine)!.addStagedEntries(key));
       yield;
     }
     build.changed.clear();
-    if (build.hasPassEnded) build.dueMs = time + pace.intervalMs;
+    if (!isFirstRound && !this.#hasTurn(build)) build.dueMs = time + pace.intervalMs;
     if (build.dueMs > time) return;
     build.hasPassEnded = yield* runRound(this.#core, machine, build, {
       pace,
@@ -112,6 +113,11 @@ export class IndexBuilds {
     });
     // A blocked build may last for days, and must not keep the key of an entity that is erased meanwhile.
     if (build.hasPassEnded) build.after = '';
+  }
+
+  /** The passes run one after the other, so that a round is as short for thirty classes as for one. */
+  #hasTurn(build: Build): boolean {
+    return build === [...this.#builds.values()].find(({ hasPassEnded }) => !hasPassEnded);
   }
 
   /** Whether all staged indexes of a machine are complete and valid at this moment. */

@@ -18,7 +18,7 @@ export interface Pass {
 }
 
 interface Round {
-  readonly pace: { readonly budget: number; readonly intervalMs: number };
+  readonly pace: { readonly budget: number; readonly instanceCost: number; readonly intervalMs: number };
   /** Continues with the tables of an instance, in one call of the log. Returns the part of the budget that is used. */
   readonly visitRows: ((key: string | undefined, budget: number) => number) | undefined;
   readonly visitEntity: (store: EntityStore, key: string) => PausableWork;
@@ -32,7 +32,7 @@ export function* runRound(
   { pace, visitEntity, visitRows }: Round,
 ): PausableWork<boolean> {
   const { calls } = core;
-  const { instanceCost } = core.semantics.sweeps;
+  const { instanceCost } = pace;
   const store = core.entities.stores.get(machine);
   const maxKeys = Math.ceil(pace.budget / instanceCost);
   const keys = store?.listStored(pass.after, maxKeys) ?? [undefined];
