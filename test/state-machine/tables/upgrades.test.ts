@@ -202,6 +202,15 @@ describe.each([
     expect(log.read(listCents)).toEqual([[-200, -200], [-100, -100], ...toCents(3)]);
   });
 
+  it('a row with a bigint key blocks a release like any other', () => {
+    const log = new TableLog<Any>(host(OnDisk));
+    log.run(({ prices }) => prices.set(1n as never, -1));
+    log.restart(host(InCents));
+    expect(JSON.stringify(log.activate().effects)).toContain('cannot convert the row 1n');
+    log.run(({ prices }) => prices.set(2n as never, -1));
+    expect(listProblems(log)).toEqual(['row 1n', 'row 2n'].map((row) => expect.stringContaining(row)));
+  });
+
   it('a row without an index that cannot migrate is reported, and stays until a repair', () => {
     class Unindexed extends InCents {
       override cents = table<number, number>() as InCents['cents'];

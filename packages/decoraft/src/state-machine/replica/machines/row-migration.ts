@@ -1,6 +1,6 @@
 /** The part of a migration that concerns tables. */
-import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
-import { checkFields, type Migration, TABLE_ROWS } from '../../../protocol/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, type OrderedKey } from '../../../base/index.js';
+import { checkFields, formatRowKey, type Migration, TABLE_ROWS } from '../../../protocol/index.js';
 import { encodeKey } from '../../../rows/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../fields/table-fields.js';
@@ -54,7 +54,7 @@ function findConversion(
       return value;
     } catch (cause) {
       reportBug(after, 'migrateRows', cause);
-      const problem = `cannot convert the row ${JSON.stringify(key)} of ${after.name}.${name}: ${getErrorMessageWithoutCode(cause)}`;
+      const problem = `cannot convert the row ${formatRowKey(key as OrderedKey)} of ${after.name}.${name}: ${getErrorMessageWithoutCode(cause)}`;
       throw new DecoraftError(
         'Internal',
         `${problem}; correct migrateRows, and run \`npx decoraft release --repair\``,

@@ -5,7 +5,7 @@ import { type Index, IndexRows } from '../indexes/index-rows.js';
 import { BLOCKED, readEntityKey } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft } from '../row-changes.js';
-import { formatRowKey } from '../tables/table-rows.js';
+import { formatEncodedKey } from '../tables/table-rows.js';
 
 export function describeEntityProblems(store: MachineStore, index: Index, limit: number): readonly string[] {
   const rows = new IndexRows(new Draft(store));
@@ -21,7 +21,7 @@ export function describeTableProblems(store: MachineStore, index: Index, limit: 
   const keys = listBlockedOwners(store, limit).map(readEntityKey);
   const problems = keys.flatMap((key) => {
     const place = key === undefined ? '' : ` of ${JSON.stringify(key)}`;
-    const format = (holder: RowKey): string => `row ${formatRowKey(holder)}${place}`;
+    const format = (holder: RowKey): string => `row ${formatEncodedKey(holder)}${place}`;
     const heads = store.directories.get(key).heads.filter(({ isBlocked }) => isBlocked);
     return heads.flatMap(({ prefix }) =>
       describeProblems(new IndexRows(draft, prefix), index, limit, format),

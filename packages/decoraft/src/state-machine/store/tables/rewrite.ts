@@ -9,7 +9,7 @@ import { encodeRow } from '../../fields/table-fields.js';
 import type { CallFailed } from '../../replica/execution/user-calls.js';
 import { VALUES } from '../keys.js';
 import { decodeStoredRow, readContent } from './row-content.js';
-import { formatRowKey, type TableRows } from './table-rows.js';
+import { formatEncodedKey, type TableRows } from './table-rows.js';
 
 export interface RewriteOptions {
   /** Receives the first row for which the user's code throws. Such rows stay as they are. */
@@ -68,7 +68,7 @@ function rewriteRow(table: TableRows, key: RowKey, before: MachineRow): void {
 /** Makes the leader log the error of a row that could not be migrated. */
 export function reportFailedRow({ name, tables }: TableRows, key: RowKey, thrown: unknown): void {
   reportBug(tables.machine, name, thrown);
-  const message = `${name}.get(${formatRowKey(key)}): ${getErrorMessageWithoutCode(thrown)}`;
+  const message = `${name}.get(${formatEncodedKey(key)}): ${getErrorMessageWithoutCode(thrown)}`;
   tables.store.reportRow(tables.machine, DecoraftError.from(thrown).code, message);
 }
 

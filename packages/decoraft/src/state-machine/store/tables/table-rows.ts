@@ -1,4 +1,5 @@
 import { getErrorMessageWithoutCode, rethrowFault, type RowKey, type RowRange } from '../../../base/index.js';
+import { formatRowKey } from '../../../protocol/index.js';
 import { decodeKey, type MachineRow } from '../../../rows/index.js';
 import type { TableField } from '../../api/table.js';
 import { type EncodedRow, encodeRow, getTable } from '../../fields/table-fields.js';
@@ -163,7 +164,7 @@ export class TableRows {
       );
     } catch (thrown) {
       rethrowFault(thrown);
-      const message = `${name}.get(${formatRowKey(key)}) blocks the next release: ${getErrorMessageWithoutCode(thrown)}`;
+      const message = `${name}.get(${formatEncodedKey(key)}) blocks the next release: ${getErrorMessageWithoutCode(thrown)}`;
       this.draft.stagedFailure ??= { machine, message };
       return indexes.map(({ id }) => ({ index: id, key: FAILED, value: '' }));
     }
@@ -177,4 +178,4 @@ function toEntries(indexes: readonly Index[], indexKeys: EncodedRow['indexKeys']
   return entries;
 }
 
-export const formatRowKey = (key: RowKey): string => JSON.stringify(decodeKey(key, 0)[0]);
+export const formatEncodedKey = (key: RowKey): string => formatRowKey(decodeKey(key, 0)[0]);
