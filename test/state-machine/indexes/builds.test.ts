@@ -172,6 +172,20 @@ describe('a release with a new index', () => {
     expect(log.list()).toEqual(countUp(-101, 101));
   });
 
+  it.each(['deployment', 'undo'])('revives no withdrawn release when its %s is cancelled', (cause) => {
+    const log = new ScoreLog(Inverted, Score, 101);
+    for (const type of cause === 'undo' ? [Ranked, Inverted] : [Ranked]) {
+      log.deploy(type);
+      log.sweep();
+    }
+    log.rollBack({ to: 1 });
+    if (cause === 'undo') log.rollBack({ to: 'newest' });
+    else log.deploy(Inverted);
+    log.rollBack();
+    log.deploy(Ranked);
+    expect(log.application).toMatchObject({ release: 1, rolledBackFrom: 3, staged: undefined });
+  });
+
   it('serves until a rollback has built the old index again', () => {
     const log = new ScoreLog(Inverted, Ranked, 101);
     log.deploy(Inverted);

@@ -38,6 +38,13 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'false &&',
   },
   {
+    name: 'indexes: a cancellation revives a withdrawn release',
+    test: 'test/state-machine/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/rollback/plan.ts',
+    find: '...skipped,',
+    replace: '...skipped.slice(0, 0),',
+  },
+  {
     name: 'indexes: a deployment overtakes a staged rollback',
     test: 'test/state-machine/indexes/builds.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',

@@ -84,9 +84,13 @@ function describeApplication(
     ? toDeployedRelease([getMainTable(staged), ...staged.machines.map(({ table }) => table)], staged.timeMs)
     : running;
   const deployed = upgrades.history.list(name);
+  // These must stay withdrawn if the staged release is cancelled.
+  const skipped = (tables[0]!.activated.rollback?.withdrawn ?? [])
+    .filter(({ release }) => release < active.release)
+    .map((code) => deployed.find(({ release }) => release === code.release) ?? { ...running, ...code });
   const history =
     active.release > (deployed.at(-1) ?? running).release
-      ? [...deployed.filter(({ release }) => release < running.release), running, active]
+      ? [...deployed.filter(({ release }) => release < running.release), running, ...skipped, active]
       : deployed;
   const withdrawn = (activated.rollback?.withdrawn ?? []).map(
     (code) => history.find(({ release }) => release === code.release) ?? { ...active, ...code },
@@ -135,6 +139,8 @@ function findTarget(
 ): DeployedRelease {
   const { active, name, releases, tables } = application;
   if (to === 'newest') return releases.at(-1)!;
+  // The release before a staged one may be one that was rolled back.
+  if (to === undefined && active.release > tables[0]!.release) return toDeployedRelease(tables);
   if (to === undefined) return active === releases.at(-1) ? (releases.at(-2) ?? active) : active;
   const known = releases.findLast(({ release }) => release === to);
   if (known) return known;
