@@ -109,6 +109,26 @@ describe('during a build, the parts of a split', () => {
   });
 });
 
+it('a cancelled release does not hide the deployment of another application from a rollback', () => {
+  function createReplica(type: typeof Score, ...names: string[]): Replica {
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    for (const name of names) replica.register(name, entities(type));
+    return replica;
+  }
+  const log = new GroupLog('chat', undefined, createReplica(Inverted, 'rooms', 'halls'));
+  function deployLater(type: typeof Score, name: string): void {
+    log.clockMs += 1;
+    log.append({ ...createReplica(type, name).upgrades.createFirstProposal(), onlyFirst: false });
+  }
+  for (const name of ['halls', 'rooms']) deployLater(Ranked, name);
+  fill(log, count(101));
+  deployLater(Inverted, 'rooms');
+  log.append(toRollback(log.replica));
+  expect(toRollback(log.replica)).toMatchObject({ machines: [] });
+  deployLater(Inverted, 'halls');
+  expect(() => toRollback(log.replica)).toThrow('halls may have been deployed since; name the application');
+});
+
 describe('the parts of a split', () => {
   it('skip a limited number of moved entities in one call, and miss none', { tags: 'slow' }, async () => {
     const [parent, keys] = [createLog(Ranked), findKeys(4_100, 1)];

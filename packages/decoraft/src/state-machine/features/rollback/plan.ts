@@ -117,9 +117,11 @@ function selectApplications(
   if (application !== undefined) return all.filter(({ name }) => name === application);
   if (to === 'newest') return all.filter(({ active, releases }) => active !== releases.at(-1));
   if (to === undefined) {
-    // The history has no time for a release that was cancelled before its switch.
     const cancelled = all.filter(({ isCancelled }) => isCancelled);
-    if (cancelled.length > 0) return cancelled;
+    if (cancelled.length > 0) {
+      assertNoLaterDeployment(all, cancelled);
+      return cancelled;
+    }
     const lastMs = Math.max(...all.map(({ deployedAtMs }) => deployedAtMs));
     return all.filter(({ deployedAtMs, releases }) => releases.length > 1 && deployedAtMs === lastMs);
   }
@@ -130,6 +132,21 @@ function selectApplications(
     'InvalidArgument',
     `each of ${names} counts its own releases; name the application`,
   );
+}
+
+/** The history has no time for a cancelled release, so another application may have had the last deployment. */
+function assertNoLaterDeployment(
+  all: readonly RunningApplication[],
+  cancelled: readonly RunningApplication[],
+): void {
+  const knownMs = Math.max(...cancelled.map(({ deployedAtMs }) => deployedAtMs));
+  const other = all.find(
+    ({ active, deployedAtMs, isBuiltIn, releases }) =>
+      !isBuiltIn && deployedAtMs > knownMs && active === releases.at(-1),
+  );
+  if (!other) return;
+  const problem = `a release of ${cancelled[0]!.name} is cancelled, and ${other.name} may have been deployed since`;
+  throw new DecoraftError('InvalidArgument', `${problem}; name the application`);
 }
 
 function findTarget(
