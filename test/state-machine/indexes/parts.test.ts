@@ -10,7 +10,7 @@ import { count, findKeys } from '../split/support.js';
 import { Order } from './generated/operations.js';
 import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
-import { toRollback } from '../../support/releases.js';
+import { defineRelease, toRollback } from '../../support/releases.js';
 
 function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
@@ -45,9 +45,9 @@ describe('during a build, the parts of a split', () => {
   const keys = count(130);
   const read = (...logs: GroupLog[]) => listEntities(readPage(logs, { limit: 200 }));
 
-  function startSplit() {
-    const parent = createLog(Inverted);
-    const child = createLog(Inverted, parent);
+  function startSplit(newest = Inverted) {
+    const parent = createLog(newest);
+    const child = createLog(newest, parent);
     for (const log of [parent, child]) deploy(log, Ranked);
     fill(parent, keys);
     return { child: parent.startSplit(child), parent };
@@ -87,6 +87,34 @@ describe('during a build, the parts of a split', () => {
     settle(child);
     expect(describeRelease(child)).toMatchObject({ release: 2, staged: undefined });
     expect(read(parent, child)).toEqual(keys);
+  });
+
+  it('do not repeat a build that has had a fault, if it follows a rollback', () => {
+    const [moved] = findKeys(1, 1);
+    class Endless extends Inverted {
+      override ranking(): { key: number } {
+        return { key: this.key === moved ? this.ranking().key : 0 };
+      }
+    }
+    defineRelease(Endless, Inverted);
+    const { child, parent } = startSplit(Endless);
+    function followRoot(): number {
+      parent.deliver(child);
+      const machines = child.replica.split.listDefinitionsToCopy();
+      child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 2) });
+      settle(child);
+      return machines.length;
+    }
+    fill(parent, [moved!]);
+    parent.finishSplit(child);
+    deploy(parent, Inverted);
+    parent.append(toRollback(parent.replica));
+    followRoot();
+    deploy(parent, Endless);
+    expect([followRoot(), followRoot()]).toEqual([1, 0]);
+    expect(describeRelease(child)).toMatchObject({ release: 2, failure: { release: 4 } });
+    parent.append(toRollback(parent.replica));
+    expect(followRoot()).toBe(1);
   });
 
   it('hand over only after a build', () => {

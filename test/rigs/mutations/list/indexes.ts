@@ -45,6 +45,13 @@ export const INDEXES: readonly Mutation[] = [
     replace: '...skipped.slice(0, 0),',
   },
   {
+    name: 'indexes: a part repeats a failed build',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/feature.ts',
+    find: 'return isStaged &&',
+    replace: 'return !isStaged &&',
+  },
+  {
     name: 'indexes: a deployment overtakes a staged rollback',
     test: 'test/state-machine/indexes/builds.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',

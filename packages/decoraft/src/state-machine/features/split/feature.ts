@@ -107,13 +107,21 @@ export class Split extends SplitGroup implements Feature, Ownership {
     const { activations } = this.#replica.machines;
     // The first entry of a new group would replace them.
     if (activations.semanticsVersion === undefined) return [];
-    const copied = this.#listCopiedApplications();
+    const copied = this.#listCopiedApplications().filter((application) => !this.#hasFailedBuild(application));
     return this.#rootTargets.filter((definition) => {
       const own = this.#replica.machines.findTarget(definition.machine)?.activated;
       if (!copied.includes(this.#getApplication(definition))) return false;
       if (own && own.version > definition.version) return false;
       return JSON.stringify(own) !== JSON.stringify(definition);
     });
+  }
+
+  /** Whether this part has failed to build the newest release, which the root has staged. Each try may pause it. */
+  #hasFailedBuild(application: string): boolean {
+    const isStaged = this.#exchange.root.staged.some(
+      (table) => table.application === application && table.rolledBackFrom === undefined,
+    );
+    return isStaged && this.#replica.upgrades.hasFailedForGood(application);
   }
 
   /** The definitions that the root has after its staged switches. A part that does not serve yet stages nothing. */
