@@ -54,6 +54,9 @@ describe('the selection', () => {
     [{ startWith: 'a' }, 'unknown option startWith'],
     [{ startsWith: '' }, 'key'],
     [{ index: 'byParent', prefix: undefined }, 'prefix'],
+    [{ index: 'byParent', prefix: [] }, 'prefix is empty'],
+    [{ index: 'byParent', startsWith: '' }, 'startsWith is empty'],
+    [{ index: 'byParent', min: '' }, 'min is empty'],
     [{ prefix: 'a' }, 'a prefix needs an index'],
     [{ index: 'read' }, 'has no @index read'],
   ])('refuses %j instead of selecting everything', (range, problem) => {

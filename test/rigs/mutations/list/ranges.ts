@@ -10,6 +10,13 @@ export const RANGES: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'ranges: an empty filter selects the whole index',
+    test: 'test/state-machine/ranges/ranges.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/entities/entity-ranges.ts',
+    find: 'if (isEmpty) refuse',
+    replace: 'if (isEmpty && false) refuse',
+  },
+  {
     name: 'ranges: a range removes the marks of another',
     test: 'test/state-machine/ranges/ranges.test.ts',
     file: 'packages/decoraft/src/state-machine/store/entities/entity-ranges.ts',

@@ -540,7 +540,7 @@ export abstract class StateMachine {
    *   Without, the last three select the keys of the entities, and `{}` selects all. For a class that states no name,
    *   its registered name comes first.
    * @returns The commands of the class. They count and throw like those of {@link send}, and also throw
-   *   `InvalidArgument` for an invalid range, such as one with an option that is `undefined`.
+   *   `InvalidArgument` for an invalid range, such as one with an option that is `undefined` or `[]`, or an empty `startsWith`.
    * @example
    * ```ts
    * @cmd remove(): void {

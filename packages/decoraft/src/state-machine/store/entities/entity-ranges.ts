@@ -71,6 +71,7 @@ export class EntityRanges implements RangeReader {
       [...operations.values()].find((each) => each.name === name);
     const id = operation && isIndex(operation) ? this.findIndexId(operation.id) : undefined;
     if (!operation || id === undefined) refuse(place, `the class has no @index ${String(name)}`);
+    refuseEmpty(filters, place);
     const page = { ...filters, limit: 1 };
     checkArguments(operation, types, [page], `${place}.${operation.name}`);
     const { from, to } = toRowRange({ base: ENTRY, kind: 'index', place }, page, { after: undefined });
@@ -125,6 +126,14 @@ export class EntityRanges implements RangeReader {
 
   countEntries(key: string): number {
     return this.#store.load(key).header.entries.length;
+  }
+}
+
+/** An empty filter selects everything, and mostly comes from an unset variable. The prefix `''` is an exact part. */
+function refuseEmpty(filters: object, place: string): void {
+  for (const [name, value] of Object.entries(filters)) {
+    const isEmpty = Array.isArray(value) ? value.length === 0 : value === '' && name !== 'prefix';
+    if (isEmpty) refuse(place, `${name} is empty; pass a value, or omit the option to select without it`);
   }
 }
 
