@@ -177,6 +177,20 @@ describe('a late message', () => {
     expect(log.replica.messages.status.failed).toBe(1);
   });
 
+  it('is kept although other users have sent more late messages than the group keeps', () => {
+    const log = createLog();
+    const { semantics } = log.replica;
+    const messages = { ...semantics.messages, late: { ...semantics.messages.late, max: 8 } };
+    Object.defineProperty(log.replica, 'semantics', { value: { ...semantics, messages } });
+    sendAs(log, 'mallory', 'sendRename', 10);
+    for (const user of 'abcde') sendAs(log, user, 'sendRename', 1);
+    log.principal = undefined;
+    log.openSession();
+    log.call('clerks.sendRename', 'a');
+    const senders = log.replica.messages.list({ state: 'failed' }).records.map(({ principal }) => principal);
+    expect(senders.slice(3)).toEqual(['mallory', 'a', 'b', 'c', 'd', undefined]);
+  });
+
   it('differs from a message whose command calls a missing entity, which is never dropped', () => {
     expect(sendAs(createLog(), 'ada', 'sendPerform', 20)).toEqual([undefined, 'Overloaded']);
   });

@@ -47,6 +47,13 @@ export const CREATION: readonly Mutation[] = [
     replace: 'isLate: false',
   },
   {
+    name: 'creation: one user fills the room for late messages',
+    test: 'test/state-machine/entities/creation.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/message-state.ts',
+    find: 'countCall(this.#lateByUser, message, change);',
+    replace: '',
+  },
+  {
     name: 'creation: a snapshot forgets that a message was late',
     test: TEST,
     file: `${MACHINE}/replica/messages/message-state.ts`,

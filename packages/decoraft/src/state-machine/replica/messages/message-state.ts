@@ -48,6 +48,8 @@ export class MessageState {
   readonly failedOfUsers: Backlog = { count: 0, bytes: 0 };
   /** The weight of the late letters, for each pair of a command and a user. */
   readonly #late = new Ledger();
+  /** The part of that weight that users have caused. */
+  readonly #lateByUser = new Ledger();
 
   /** Reads the result of {@link save}. Throws for invalid data. */
   static decode({ chunks = [], head }: SectionData): MessageState {
@@ -64,11 +66,16 @@ export class MessageState {
     return state;
   }
 
-  hasRoomForLate(message: Message, limits: Semantics['messages']['late']): boolean {
-    const weight = weighCall(message);
-    const isOfUser = getUser(message.principal) !== undefined;
-    const limit = isOfUser ? limits.maxPerUser : limits.maxWithoutUser;
-    return this.#late.total + weight <= limits.max && this.#late.get(getSource(message)) < limit;
+  hasRoomForLate(message: Message, { messages: { late }, quotas }: Semantics): boolean {
+    const added = weighCall(message);
+    const user = getUser(message.principal);
+    const ofSource = this.#late.get(getSource(message));
+    const ofUsers = this.#lateByUser.total;
+    if (user === undefined)
+      return ofSource < late.maxWithoutUser && this.#late.total - ofUsers + added <= late.max;
+    const held = this.#lateByUser.get(user);
+    const shared = { limit: late.max, used: ofUsers };
+    return ofSource < late.maxPerUser && !quotas.findExcess({ user, name: 'messages', held, added, shared });
   }
 
   addDeadLetter(letter: StoppedLetter): void {
@@ -119,6 +126,7 @@ export class MessageState {
   #tallyDeadLetter({ isLate, message }: Letter, change: 1 | -1): void {
     if (isLate) {
       this.#late.add(getSource(message), change * weighCall(message));
+      countCall(this.#lateByUser, message, change);
       return;
     }
     tally(this.failed, message, change);

@@ -625,7 +625,7 @@ export class Messages implements Delivery {
       this.#waitFor(shortage.need, mailbox, error);
     } else if (failure.kind === 'transient') {
       this.#waitFor({ kind: 'release' }, mailbox, error);
-    } else if (isLate(failure) && !state.hasRoomForLate(letter.message, this.#rules.late)) {
+    } else if (isLate(failure) && !state.hasRoomForLate(letter.message, this.#core.semantics)) {
       this.#report('dropped', letter, error);
       state.mailboxes.shift(mailbox);
     } else {
