@@ -20,6 +20,8 @@ export class Drive {
   readonly parts: GroupLog[];
   /** The most letters that a part has had after a round. */
   maxPending = 0;
+  /** The users whose quotas an operator has changed, as the leader logs them with their turns. */
+  readonly currentUsers = new Map<string, LoggedPrincipal>();
   readonly #type: typeof Folder;
 
   constructor(type: typeof Folder = FirstFolder) {
@@ -80,9 +82,10 @@ export class Drive {
   round(): void {
     for (const part of this.parts) {
       const { messages, quotas } = part.replica;
-      const [user] = quotas.urgent;
+      const [urgent] = quotas.urgent;
+      const user = urgent && (this.currentUsers.get(urgent.principal.id) ?? urgent.principal);
       part.clockMs += 20;
-      if (user) part.append({ kind: 'user-turns', users: [user.principal.id] }, user.principal);
+      if (user) part.append({ kind: 'user-turns', users: [user.id] }, user);
       else part.append({ kind: 'advance-time' });
       this.maxPending = Math.max(this.maxPending, messages.status.pending);
     }

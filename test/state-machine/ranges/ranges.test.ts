@@ -130,6 +130,21 @@ describe('a range', () => {
     expect(drive.list('failed')).toEqual([]);
   });
 
+  it.each(['a retry', 'a command of its user'])('continues with a raised quota after %s', (trigger) => {
+    const drive = new Drive();
+    const keys = drive.fill('a', 100);
+    for (const key of keys.slice(0, 4)) drive.call(key, 'setLocked', [true]);
+    drive.call('a', 'stampChildren', ['x'], createUser('ada', { messages: 4 }));
+    drive.settle();
+    expect(drive.list('waiting')[0]?.error?.message).toContain('raise quotas.messages');
+    const ada = createUser('ada');
+    drive.currentUsers.set('ada', ada);
+    if (trigger === 'a retry') drive.resolve('retry', { state: 'waiting' });
+    else drive.call('b', 'setLocked', [false], ada);
+    drive.settle();
+    expect(drive.countStamps(keys)).toEqual({ '': 4, x: 96 });
+  });
+
   it('shows its progress, pauses with its machine, and can be cancelled', () => {
     const { drive, keys } = begin();
     const before = drive.countStamps(keys);

@@ -94,6 +94,13 @@ export const RANGES: readonly Mutation[] = [
     replace: "need.kind === 'step' && false",
   },
   {
+    name: 'ranges: a retry ignores a raised quota',
+    test: 'test/state-machine/ranges/ranges.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/messages/messages.ts',
+    find: '=== Infinity) quotas.hold',
+    replace: '=== -1) quotas.hold',
+  },
+  {
     name: 'ranges: a cascade fills the queue to another part',
     test: 'test/state-machine/ranges/ranges.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/messages/ranges.ts',

@@ -16,6 +16,7 @@ import {
   assertInvariant,
   getUser,
   Ledger,
+  type LoggedQuotas,
   type LoggedPrincipal,
   WaitQueue,
   type WaitQueueEntry,
@@ -255,6 +256,14 @@ export class Mailboxes {
   advance({ firstEntry }: Mailbox, range: EntityRange): void {
     const letter = firstEntry.item;
     firstEntry.item = { ...letter, message: { ...letter.message, range } };
+  }
+
+  /** Replaces the quotas that the first letter of a mailbox has inherited from its user. */
+  renewQuotas({ firstEntry }: Mailbox, quotas: LoggedQuotas): void {
+    const { message } = firstEntry.item;
+    if (!message.principal?.quotas) return;
+    const principal = { ...message.principal, quotas };
+    firstEntry.item = { ...firstEntry.item, message: { ...message, principal } };
   }
 
   /** Adds a letter to {@link unfinishedRanges}, or removes it. */

@@ -414,6 +414,7 @@ export class Messages implements Delivery {
       // Most of these waits only set the pace, so the log does not report them.
       mailbox.reason = { code: 'Overloaded', message: obstacle };
       mailboxes.wait(mailbox, { kind: 'step', sinceMs: this.#core.time });
+      this.#requestQuotas(message);
     } else {
       const { cost, messages, rest } = this.ranges.takeStep(message);
       if (rest) mailboxes.advance(mailbox, rest);
@@ -423,8 +424,20 @@ export class Messages implements Delivery {
     return { cost: 1, receivers: [] };
   }
 
+  /** Requests a turn for the user of a range that a full quota has stopped. That entry has its current quotas. */
+  #requestQuotas(message: RangeMessage): void {
+    const { quotas } = this.#core;
+    const { principal } = message;
+    if (!principal?.quotas || !this.#mayHaveOldQuotas(message)) return;
+    if (quotas.getMinRangeHops(principal) === Infinity) quotas.hold(principal);
+  }
+
   /** Ends the wait of a range. If its obstacle is still there, it has delayed the range of another user for too long. */
   #wakeRange(mailbox: Mailbox): void {
+    const quotas = this.#core.principal?.quotas;
+    // Most steps run in entries without a user, where the old quotas would stop the range again.
+    if (quotas && !this.#mayHaveOldQuotas(mailbox.first.message))
+      this.state.mailboxes.renewQuotas(mailbox, quotas);
     const obstacle = this.ranges.findObstacle(mailbox.first.message);
     if (obstacle === undefined) this.state.mailboxes.requeue(mailbox);
     else this.#failRange(mailbox, new DecoraftError('Overloaded', obstacle));
