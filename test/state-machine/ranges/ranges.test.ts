@@ -209,6 +209,17 @@ describe('a cascade', { tags: 'slow' }, () => {
     expect(drive.maxPending).toBeLessThan(25);
   });
 
+  it('ends for a user at its quota, although its deepest range is queued after an earlier one', () => {
+    const drive = new Drive();
+    const ada = createUser('ada', { messages: 4 });
+    const children = drive.fill('a', 3);
+    for (const child of children) drive.fill(child, 2);
+    drive.call('a', 'removeTree', [], ada);
+    for (const child of children) drive.call(child, 'stampChildren', ['x'], ada);
+    drive.settle();
+    expect([drive.keys, drive.list('waiting')]).toEqual([[], []]);
+  });
+
   it.each([0, 2])('ends for a user above its quotas, after %i splits', (splits) => {
     const drive = new Drive();
     fillTree(drive, createUser('ada'));

@@ -76,8 +76,8 @@ export const RANGES: readonly Mutation[] = [
     name: 'ranges: failures exceed the quota of their user',
     test: 'test/state-machine/ranges/ranges.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/messages/group-ledger.ts',
-    find: '-ranges.total) >= 1',
-    replace: '-ranges.total) >= 100',
+    find: '-rangesByUser.get(user.id)) >= 1',
+    replace: '-rangesByUser.get(user.id)) >= 100',
   },
   {
     name: 'ranges: ranges multiply beyond the quota of their user',

@@ -251,8 +251,10 @@ export class GroupLedger {
    */
   getMinRangeHops(user: LoggedPrincipal): number {
     if (this.getExhausted(user) === 0) return 0;
-    const ranges = this.#core.messages.state.mailboxes.rangesByUser.get(user.id) ?? new Ledger();
-    if (this.getFraction(user, 'messages', -ranges.total) >= 1) return Infinity;
+    const { firstRangesByUser, rangesByUser } = this.#core.messages.state.mailboxes;
+    if (this.getFraction(user, 'messages', -rangesByUser.get(user.id)) >= 1) return Infinity;
+    // A deeper range that is queued after another must not count: the two would wait for each other.
+    const ranges = firstRangesByUser.get(user.id) ?? new Ledger();
     return [...ranges.entries()].reduce((most, [hops]) => Math.max(most, Number(hops)), 0);
   }
 

@@ -30,7 +30,6 @@ import {
   type EntityRange,
   isRange,
   type Message,
-  weighCall,
 } from '../common/delivery.js';
 import { getKind, type Letter, tally } from './message.js';
 import { RangeQueue, type RangeQueueEntry } from './range-queue.js';
@@ -125,8 +124,10 @@ export class Mailboxes {
   readonly held = new Map<string, WaitQueue<Mailbox>>();
   /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
   readonly byUser = { message: new Ledger(), timer: new Ledger() };
-  /** The part of those messages that are pending ranges, by user and then by their hops. */
-  readonly rangesByUser = new Map<string, Ledger>();
+  /** The part of those messages that are pending ranges. */
+  readonly rangesByUser = new Ledger();
+  /** The ranges that are first in their mailboxes, by user and then by their hops. Only these can take a step. */
+  readonly firstRangesByUser = new Map<string, Ledger>();
   /** The numbers of the ranges that are pending or dead letters. Entities keep their marks. */
   readonly unfinishedRanges = new Set<number>();
   /** The size of the arguments of each user's pending messages. */
@@ -239,7 +240,10 @@ export class Mailboxes {
       this.#byName.set(name, mailbox);
     }
     const entry = mailbox.letters.add(letter);
-    if (!mailbox.place) this.requeue(mailbox);
+    if (!mailbox.place) {
+      this.requeue(mailbox);
+      this.#countFirstRange(letter, 1);
+    }
     const { message } = letter;
     if (message.timer !== undefined) this.#indexTimer(message, message.timer, { mailbox, entry });
     this.#tally(mailbox, letter, 1);
@@ -277,11 +281,14 @@ export class Mailboxes {
   remove({ entry, mailbox }: LetterPlace): void {
     const letter = entry.item;
     const { message } = letter;
+    const isFirst = entry === mailbox.firstEntry;
     // A mailbox stops for its first letter. The next letter may have another user or another need.
-    const needsNewPlace = mailbox.place?.kind !== 'ready' && entry === mailbox.firstEntry;
+    const needsNewPlace = mailbox.place?.kind !== 'ready' && isFirst;
     mailbox.letters.remove(entry);
     if (message.timer !== undefined) this.#forgetTimer(message, message.timer);
     this.#tally(mailbox, letter, -1);
+    if (isFirst) this.#countFirstRange(letter, -1);
+    if (mailbox.count > 0 && isFirst) this.#countFirstRange(mailbox.first, 1);
     if (mailbox.count > 0 && needsNewPlace) this.requeue(mailbox);
     if (mailbox.count > 0) return;
     this.#dequeue(mailbox);
@@ -391,13 +398,13 @@ export class Mailboxes {
     return counted;
   }
 
-  #countRangeOfUser(message: Message, change: 1 | -1): void {
-    const user = getUser(message.principal);
+  #countFirstRange({ message }: Letter, change: 1 | -1): void {
+    const user = isRange(message) ? getUser(message.principal) : undefined;
     if (user === undefined) return;
-    const byHops = this.rangesByUser.get(user) ?? new Ledger();
-    byHops.add(String(message.hops), change * weighCall(message));
-    if (byHops.total > 0) this.rangesByUser.set(user, byHops);
-    else this.rangesByUser.delete(user);
+    const byHops = this.firstRangesByUser.get(user) ?? new Ledger();
+    byHops.add(String(message.hops), change);
+    if (byHops.total > 0) this.firstRangesByUser.set(user, byHops);
+    else this.firstRangesByUser.delete(user);
   }
 
   /** Adds a letter to all counts that include it, or subtracts it. */
@@ -414,7 +421,7 @@ export class Mailboxes {
       mailbox.countByUser.add(message.principal.id, change);
     }
     countCall(this.byUser[getKind(message)], message, change);
-    if (isRange(message)) this.#countRangeOfUser(message, change);
+    if (isRange(message)) countCall(this.rangesByUser, message, change);
     this.countUnfinished(message, change);
     if (timer === undefined && message.principal?.quotas)
       this.argumentBytesByUser.add(message.principal.id, change * message.args.length);
