@@ -114,7 +114,9 @@ describe('a user', () => {
       after: orders.byCustomer({ limit: 1, reverse }).next,
     }));
     orders.$principal = { id: 'ann', roles: [] };
-    for (const range of [{ min: [''], max: ['z'] } as const, ...cursors])
+    for (const bound of [{ min: [''] }, { max: ['z'] }] as const)
+      expect(() => orders.byCustomer({ ...ALL, ...bound, prefix: ['ann'] })).toThrow('outside of the prefix');
+    for (const range of [{ min: [], max: [] } as const, ...cursors])
       expect(listEntities(orders.byCustomer({ ...ALL, ...range, prefix: ['ann'] }))!.toSorted()).toEqual([
         'a',
         'c',

@@ -43,11 +43,14 @@ function maybeFilter<Name extends string, Value>(name: Name, draw: () => Value):
 }
 
 function drawRange<Key>(draw: () => Key) {
-  const filters = {
-    ...maybeFilter('prefix', draw),
-    ...maybeFilter('min', draw),
-    ...maybeFilter('max', draw),
+  const selected = maybeFilter('prefix', draw);
+  const prefix = [selected.prefix ?? []].flat();
+  /** A bound outside of the prefix would be refused. */
+  const drawBound = (): Key => {
+    const key = draw();
+    return (Array.isArray(key) ? key.map((part, at) => prefix[at] ?? part) : (prefix[0] ?? key)) as Key;
   };
+  const filters = { ...selected, ...maybeFilter('min', drawBound), ...maybeFilter('max', drawBound) };
   return { ...filters, reverse: random() < 0.5, limit: choose(random, [1, 1, 3, 10, 10, 100]) };
 }
 

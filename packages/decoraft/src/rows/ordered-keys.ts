@@ -159,12 +159,20 @@ export function toRowRange(
   checkValues(range, place);
   const { equals, max, min, prefix = [], reverse = false, startsWith } = range;
   const openString = startsWith === undefined ? '' : encodeOpenString(startsWith, place);
-  let { from, to } = toPrefixRange(base + encodeParts(prefix, place, kind) + openString);
+  const common = encodeParts(prefix, place, kind);
+  const encodeBound = (name: string, bound: unknown): RowKey => {
+    const encoded = encodeParts(bound, place, kind);
+    // Any other bound would select all of the prefix or none of it, whatever its caller has meant.
+    if (!encoded.startsWith(common) && !common.startsWith(encoded))
+      refuse(place, `${name} lies outside of the prefix; begin it with the parts of the prefix`);
+    return base + encoded;
+  };
+  let { from, to } = toPrefixRange(base + common + openString);
   const raise = (row: RowKey): void => void (from = row > from ? row : from);
   const lower = (row: RowKey): void => void (to = row < to ? row : to);
-  if (max !== undefined) lower(toPrefixRange(base + encodeParts(max, place, kind)).to);
+  if (max !== undefined) lower(toPrefixRange(encodeBound('max', max)).to);
   if (min !== undefined) {
-    raise(base + encodeParts(min, place, kind));
+    raise(encodeBound('min', min));
     // Nulls sort last, but are not "at least 7". A range that would end with them ends before them.
     const parts = listKeyParts(min);
     const parent = base + encodeParts(parts.slice(0, -1), place, kind);

@@ -81,7 +81,9 @@ it('the key of an index takes any string, and keeps the order of its first 400 b
 it('a range selects the keys that meet all its options', () => {
   const bounds = { min: maybe(key), max: maybe(key), after: maybe(key) };
   const ranges = fc.record({ ...bounds, prefix: maybe(key), startsWith: maybe(text), reverse: fc.boolean() });
-  const property = fc.property(ranges, key, (range, end) => {
+  const property = fc.property(ranges, key, (drawn, end) => {
+    const inPrefix = (bound: typeof drawn.min) => bound && [...(drawn.prefix ?? []), ...bound];
+    const range = { ...drawn, min: inPrefix(drawn.min), max: inPrefix(drawn.max) };
     const { after, max = [], min = [], prefix = [], reverse, startsWith } = range;
     const { from, to } = toRowRange(
       { base: 'base', kind: 'table', place: 'here' },
