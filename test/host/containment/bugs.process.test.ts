@@ -97,19 +97,28 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
     });
   });
 
-  it('each bug in a migration or a new index fails only the data that causes it', async () => {
+  it('each bug in a migration fails only the data that causes it', async () => {
     await withCluster(async () => {
-      for (const type of ['Note', 'Tag', 'Sheet'])
+      for (const type of ['Note', 'Sheet'])
         for (const bug of [...ALL_BUGS, 'none']) await app.entities(backend, type).get(bug).add(bug);
       await deploySecondRelease();
-      for (const method of [
-        'the constructor or migration of notes',
-        'an index of tags',
-        'the migration of the rows of sheets',
-      ])
+      for (const method of ['the constructor or migration of notes', 'the migration of the rows of sheets'])
         for (const bug of ALL_BUGS) expect(await getListedFault(method, bug), method).toMatch(BUGS[bug]);
       expect(await app.entities(backend, 'Note').get('none').count()).toBe(1);
       await expect(app.entities(backend, 'Note').get('loop').count()).rejects.toThrow('cannot wake');
+    });
+  });
+
+  it.each(ALL_BUGS)('the bug %s in a new index keeps the old release', async (bug) => {
+    app.project.remove();
+    app = await BuggyApp.build();
+    await withCluster(async () => {
+      await app.entities(backend, 'Tag').get(bug).add(bug);
+      await app.single(backend, 'Note').add('none');
+      await deploySecondRelease();
+      expect(await getListedFault('a new index of tags', bug)).toMatch(BUGS[bug]);
+      await app.entities(backend, 'Tag').get(bug).add(bug);
+      expect(await app.single(backend, 'Note').count()).toBe('none'.length);
     });
   });
 
