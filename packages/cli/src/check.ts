@@ -119,7 +119,7 @@ export function describeIndexBuilds(indexes: readonly string[]): readonly string
     'The old release serves until these indexes are built:',
     ...indexes.map((name) => `  ${name}`),
     'Duplicates in a unique index, or data for which the new code throws, stop the switch.',
-    '`npx decoraft status` shows the progress, and `npx decoraft rollback` cancels.',
+    '`npx decoraft status` shows the progress, and `npx decoraft rollback --force` cancels.',
   ];
 }
 

@@ -43,6 +43,10 @@ it('the command line sends a command to a range in all parts, reports its failur
   expect(await decoraft('each folders.stamp y --all')).toMatch(/has 1 failed and 0 waiting .* \(1\)/);
   const stamps = await Promise.all(folders.map(async (folder) => (await folder.read())?.join('')));
   expect(stamps).toEqual(['', ...Array<string>(9).fill('y'), ...Array<string>(90).fill('xy')]);
+  expect(await decoraft('each folders.stamp z --starts-with none')).toContain('without failures. (0)');
+  expect(await decoraft('each folders.remove --index byParent --prefix "7" --min "10"')).toContain(
+    'min lies outside of the prefix',
+  );
 
   await decoraft('pause folders');
   await decoraft('each folders.remove --starts-with f --no-wait');

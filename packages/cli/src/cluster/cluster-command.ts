@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type Cluster, connect, DecoraftError, type ErrorCode, type Logger } from 'decoraft/client';
-import { OPERATOR_METADATA, toJson } from 'decoraft/internal/protocol';
+import { isEntityMissing, isNotReady, OPERATOR_METADATA, toJson } from 'decoraft/internal/protocol';
 import { CREDENTIALS_HELP, readCredentials } from '../credentials.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
 
@@ -119,6 +119,8 @@ function describeError(thrown: unknown, [name]: readonly string[], nextSteps: Ne
     return { code: 'InvalidArgument', message: thrown.message, next: `Try \`decoraft ${name} --help\`.` };
   }
   const { code, data, issues, message } = DecoraftError.from(thrown);
+  if (isNotReady(thrown)) return { code, message, next: SEE_STATUS, data };
+  if (isEntityMissing(thrown)) return { code, message, next: 'Check the key.', data };
   const lines = issues?.map((issue) => `\n  ${issue.path.join('.')}: ${issue.message}`);
   const next = lines ? `Correct the arguments:${lines.join('')}` : (nextSteps[code] ?? NEXT_STEPS[code]);
   return { code, message, next: next ?? SEE_STATUS, data };

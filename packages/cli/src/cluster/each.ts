@@ -18,12 +18,20 @@ import { type Choice, readChoices, selectChoice, toCall } from './machines.js';
 const FILTERS = ['prefix', 'startsWith', 'min', 'max'];
 const POLL_MS = 500;
 
+interface StartedRange {
+  readonly command: string;
+  readonly range: string;
+  /** The number of dead letters that earlier calls of the command have left. */
+  readonly failedBefore: number;
+}
+
 export const eachCommand = defineClusterCommand({
   description:
     'Sends a command, which may be internal, to each entity in a range of keys or of an index, and shows the progress. ' +
     'The cluster does the work, so it continues after Ctrl+C: cancel it with `decoraft messages --running --discard ' +
-    '--command NAME`. Needs the role decoraft:admin. Exits with 1 if the command has failed or waiting messages at the end.',
+    '--command NAME`. Needs the role decoraft:admin. Exits with 1 if the command has new failures or waiting messages at the end.',
   nextSteps: {
+    InvalidArgument: 'Try `decoraft each --help`.',
     Indeterminate: 'The work may have begun. Check with `decoraft messages` before you repeat it.',
   },
   define: (command) =>
@@ -37,8 +45,8 @@ export const eachCommand = defineClusterCommand({
         'Only keys of the index that begin with this part, or this JSON array of parts.',
       )
       .option('--starts-with <text>', 'Only keys that start with this text.')
-      .option('--min <key>', 'The lowest key.')
-      .option('--max <key>', 'The highest key.')
+      .option('--min <key>', 'The lowest key. It repeats the parts of --prefix.')
+      .option('--max <key>', 'The highest key, likewise.')
       .option('--no-wait', 'Exit as soon as the cluster has accepted the work.'),
   run(invocation) {
     const { options, positionals, report, timeoutMs } = invocation;
@@ -56,8 +64,10 @@ export const eachCommand = defineClusterCommand({
       const call = toCall({ ...choice, operation: withoutKey }, texts);
       const group = cluster.group(machine.group);
       const sent = toEachCall(call, parseRange(options, choice, choices));
+      const inGroup = { ...invocation, group: machine.group };
+      const failedBefore = await countMessages(inGroup, { state: 'failed', command: name });
       const range = String(await group.command(sent, { timeoutMs }));
-      if (options['wait']) return follow({ ...invocation, group: machine.group }, group, name, range);
+      if (options['wait']) return follow(inGroup, group, { command: name, range, failedBefore });
       return report({ range }, ['Started. `decoraft messages --running` shows the progress.']);
     });
   },
@@ -72,9 +82,16 @@ function parseRange(
   const index = options['index'] as string | undefined;
   if (index === undefined) return Object.fromEntries(given.map((name) => [name, options[name]]));
   const indexes = choices.filter(
-    (other) => other.machine.group === machine.group && isIndex(other.operation),
+    (other) =>
+      other.machine.group === machine.group &&
+      other.machine.name === machine.name &&
+      isIndex(other.operation),
   );
-  const { operation } = selectChoice(indexes, 'qry', `${machine.name}.${index}`);
+  const { operation } = indexes.find((other) => other.operation.name === index) ?? {};
+  if (!operation) {
+    const names = indexes.map((other) => other.operation.name).join(', ') || 'none';
+    throw new UsageError(`${machine.name} has no index ${index}; its indexes: ${names}`);
+  }
   const { schema } = operation.parameters[0]!;
   const properties = schema.kind === 'object' ? schema.properties : [];
   const filters = given.map((name) => {
@@ -89,8 +106,7 @@ function parseRange(
 async function follow(
   invocation: Invocation,
   cluster: Cluster,
-  command: string,
-  range: string,
+  { command, failedBefore, range }: StartedRange,
 ): Promise<ExitCode> {
   const { report, terminal } = invocation;
   const reachedByPart = new Map<string, number>();
@@ -104,15 +120,13 @@ async function follow(
     if (running.length === 0) continue;
     for (const { part, reached = 0 } of running) reachedByPart.set(part, reached);
     const reason = running.find(({ error }) => error)?.error?.message;
-    const line = `Entities reached: ${formatNumber(sum([...reachedByPart.values()]))}${reason ? `; waiting: ${reason}` : ''}`;
+    const line = `Entities reached so far: ${formatNumber(sum([...reachedByPart.values()]))}${reason ? `; waiting: ${reason}` : ''}`;
     if (line !== shown) terminal.printError(escapeControls(line));
     shown = line;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
-  const count = async (state: MessageSelection['state']): Promise<number> =>
-    sum((await listInParts(invocation, { state, command })).map((list) => list.count));
-  const failed = await count('failed');
-  const waiting = await count('waiting');
+  const failed = Math.max(0, (await countMessages(invocation, { state: 'failed', command })) - failedBefore);
+  const waiting = await countMessages(invocation, { state: 'waiting', command });
   const isClean = failed + waiting === 0;
   const rest = `${formatNumber(failed)} failed and ${formatNumber(waiting)} waiting message(s)`;
   report({ range, failed, waiting }, [
@@ -121,6 +135,10 @@ async function follow(
       : `${command} has ${rest}; run \`decoraft messages --command ${command}\`.`,
   ]);
   return isClean ? EXIT.done : EXIT.failed;
+}
+
+async function countMessages(invocation: Invocation, selection: MessageSelection): Promise<number> {
+  return sum((await listInParts(invocation, selection)).map(({ count }) => count));
 }
 
 async function listInParts(

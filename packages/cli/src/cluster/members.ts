@@ -273,7 +273,7 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
 function describeRelease(running: ApplicationRelease): readonly string[] {
   const { application, failure, leftOver, machines, release, rolledBackFrom } = running;
   const lines = [`${application} runs release ${release}: ${machines.join(', ')}`];
-  if (rolledBackFrom)
+  if (rolledBackFrom && !running.staged)
     lines.push(
       `${application} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`,
     );

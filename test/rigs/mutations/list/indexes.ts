@@ -10,7 +10,7 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'if (',
   },
   {
-    name: 'indexes: a build misses a change behind its pass',
+    name: 'indexes: a build misses the change of a visited entity',
     test: 'test/state-machine/indexes/builds.test.ts',
     file: 'packages/decoraft/src/state-machine/store/sweep/builds.ts',
     find: 'build.changed.add(key);',

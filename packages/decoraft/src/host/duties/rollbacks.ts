@@ -100,7 +100,9 @@ export class Rollbacks implements Duty {
     const definitions = due.flatMap((each) => each.definitions);
     if (due.length > 0) await this.#switch(node, definitions, caller);
     for (const { step } of due) {
-      const message = `an operator has switched ${step.application} from release ${step.from} to ${step.to}`;
+      const message = step.isCancellation
+        ? `an operator has cancelled the switch of ${step.application} to release ${step.from}`
+        : `an operator has switched ${step.application} from release ${step.from} to ${step.to}`;
       this.#host.ports.logger.log('warn', message, { principal: caller?.principal.id });
     }
     return encodeValue(steps);
