@@ -88,6 +88,10 @@ describe("an observer in the node's process", () => {
     await add(counter, 5);
     const leader = await cluster.leader();
     const late = IDS.find((id) => id !== leader) ?? 'a';
+    await cluster.until(
+      'it has applied those',
+      () => cluster.node(late).appliedIndex >= cluster.node(leader).appliedIndex,
+    );
     const notifications = observe(late);
     await add(counter, 5);
     await cluster.until('the events arrive', () => notifications.length === 5);

@@ -415,19 +415,20 @@ describe('a client that exceeds its share', () => {
 
   test('of calls on the whole server is Overloaded, even if it reconnects', async () => {
     const { server, isFine } = await victim({ maxServerCalls: 10 });
-    const taken: number[] = [];
-    for (let connection = 0; connection < 6; connection++) {
+    for (const [connection, taken] of [5, 3, 1, 1, 0, 0].entries()) {
       const client = await RawClient.connect(server.address);
       for (let id = 1; id <= 8; id++) {
         client.send((sink) => writeRequest(sink, request('call', id, { method: methodId('hangs') })));
       }
       client.send((sink) => writeBare(sink, 'ping'));
       await until(() => client.frames.some(({ kind }) => kind === 'pong'));
-      taken.push(8 - client.frames.filter(({ kind }) => kind === 'refuse').length);
+      // On a busy host, the pong passes calls that wait for their turn.
+      await expect
+        .poll(() => client.frames.filter(({ kind }) => kind === 'refuse').length, { timeout: 10_000 })
+        .toBe(8 - taken);
       client.socket.terminate();
       if (connection < 3) await isFine();
     }
-    expect(taken).toEqual([5, 3, 1, 1, 0, 0]);
   });
 
   test('of unread bytes on all connections is disconnected if it has the most', async () => {
