@@ -87,7 +87,9 @@ it('names a unique index in the status until its duplicates are resolved', async
   for (const key of ['one', 'twin']) await scores.get(key).add(1);
   await old.close();
   await startOne({ ...options, machines: { scores: entities(Unique) } });
-  await eventually('status').toMatch(/^0: .*need attention.*unique index scores.ranking has duplicates/s);
+  await eventually('status').toMatch(
+    /^0: .*scores.ranking: blocked.*"one", "twin" have the same key.*blocks a deployment/s,
+  );
   await scores.get('twin').add(1);
   await eventually('status').toContain('Healthy');
 });
