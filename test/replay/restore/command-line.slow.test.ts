@@ -95,11 +95,11 @@ describe('decoraft replay', () => {
 
   it('names the first command whose result differs in another build', async () => {
     // No comparison of states is in flight during this call, so its digest covers only its own entry.
-    const node = () => createMachines(createCounter((amount, value) => (value === 32 ? 2 : amount)));
+    const node = () => createMachines(createCounter((amount, value) => (value === 34 ? 2 : amount)));
     const { run } = createWorkspace({ node });
     const { code, output } = await run('replay', 'backup', '--against', 'other.mjs');
     expect(output).toMatch(
-      /entry (\d+), in a result.\nThis build:\n {2}\1 .*add\(1\) → 34\nother.mjs:\n {2}\1 .*add\(1\) → 33\n/,
+      /entry (\d+), in a result.\nThis build:\n {2}\1 .*add\(1\) → 36\nother.mjs:\n {2}\1 .*add\(1\) → 35\n/,
     );
     expect(code).toBe(1);
     const checked = await run('replay', 'backup', '--check');
@@ -107,7 +107,7 @@ describe('decoraft replay', () => {
       `counter.add in ${/entry \d+/.exec(output)![0]} differed from its first run`,
     );
     const unchecked = await run('replay', 'backup', '--ignore-hashes');
-    expect(unchecked.output).toContain('add(1) → 34');
+    expect(unchecked.output).toContain('add(1) → 36');
     expect(unchecked.errors).toContain('Nothing is compared');
     expect(checked.code).toBe(1);
   });
