@@ -153,6 +153,11 @@ it('a new query works as soon as the last member has it', async () => {
   let program = await create('generate');
   const cluster = await VirtualCluster.start({}, { machines: () => ({ meter: new program.Meter() }) });
   onTestFinished(() => cluster.close());
+  // The group must have agreed on the old build.
+  await cluster.until('all members have the first entries', () =>
+    ['a', 'b', 'c'].every((id) => cluster.node(id).appliedIndex > 0),
+  );
+  await cluster.pass(500, 50);
   project.replace(FILE, '@qry show', '@qry one(): number { return 1; } @qry show');
   await project.decoraft('generate');
   program = await load();
