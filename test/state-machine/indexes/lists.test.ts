@@ -116,7 +116,7 @@ describe('a user', () => {
     orders.$principal = { id: 'ann', roles: [] };
     for (const bound of [{ min: [''] }, { max: ['z'] }] as const)
       expect(() => orders.byCustomer({ ...ALL, ...bound, prefix: ['ann'] })).toThrow('outside of the prefix');
-    for (const range of [{ min: [], max: [] } as const, ...cursors])
+    for (const range of [{ min: [] as [], max: [] as [] }, ...cursors])
       expect(listEntities(orders.byCustomer({ ...ALL, ...range, prefix: ['ann'] }))!.toSorted()).toEqual([
         'a',
         'c',
