@@ -240,6 +240,60 @@ describe.each([
   });
 });
 
+describe('duplicates in a Map that moves into a table', () => {
+  class Moved extends Scripted {
+    prices = table<number, number, 'once'>({
+      indexes: { once: { key: (price) => price || null, unique: true } },
+    });
+
+    override migrate({ prices }: InHeap): object {
+      return { prices };
+    }
+  }
+  defineMigration(define(Moved, 'prices'), InHeap);
+  const fill = ({ prices }: Any) => [4, 5, 5].forEach((price, key) => prices.set(key, price));
+
+  it.each([
+    ['at this switch', [Moved]],
+    ['at an earlier switch', [OnDisk, Unique]],
+  ])('%s block entities until they are corrected', (_when, types) => {
+    const log = new TableLog<Any>(() => entities(InHeap));
+    // The sweep after an earlier switch must not reach the last entity.
+    for (let count = 0; count < 120; count++) {
+      log.key = `e${count}`;
+      log.run(() => undefined);
+    }
+    log.key = 'z';
+    log.run(fill);
+    for (const type of types) {
+      log.restart(() => entities<Scripted>(type));
+      log.activate();
+    }
+    log.settle();
+    log.restart();
+    expect(listProblems(log)).toEqual(['row 1, row 2 of "z" have the same key']);
+    log.run(({ prices }) => prices.set(2, 4));
+    log.settle();
+    expect(listProblems(log)).toEqual([expect.stringMatching(/^row 0.*, row 2 of "z"/)]);
+    log.run(({ prices }) => prices.set(2, 6));
+    log.settle();
+    expect(() => log.run(({ prices }) => prices.set(3, 6))).toThrow('AlreadyExists');
+  });
+
+  it('fail the migration of a single machine, unless their keys are null', () => {
+    const log = new TableLog<Any>(() => new InHeap());
+    log.run(fill);
+    log.restart(() => new Moved());
+    log.activate();
+    expect(log.replica.upgrades.listReleases()[0]!.failure?.reason).toContain(
+      "things.prices.index('once'): row 1, row 2 have the same key",
+    );
+    log.run(({ prices }) => [1, 2].forEach((key) => prices.set(key, 0)));
+    log.activate();
+    expect(() => log.run(({ prices }) => prices.set(3, 4))).toThrow('AlreadyExists');
+  });
+});
+
 it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
   ['old.prices is a table', ({ prices }) => ({ prices })],
   ['returned the existing table', () => ({ prices: new Map() })],

@@ -66,6 +66,20 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'false && listBlockedOwners',
   },
   {
+    name: 'indexes: an entity moves duplicates into a table',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
+    find: 'needsCheck = checked.length > 0',
+    replace: 'needsCheck = false',
+  },
+  {
+    name: 'indexes: a single machine moves duplicates into a table',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',
+    find: 'tables.assertInitialRowsUnique(runnable);',
+    replace: '',
+  },
+  {
     name: 'indexes: the root switches before its parts are ready',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/features/split/joint-switch.ts',

@@ -392,7 +392,8 @@ export class Upgrades {
     for (const machine of release.machines) {
       const result = yield* this.#options.calls.step(() => this.#prepare(machine));
       if (result.kind === 'failed') {
-        for (const { runnable } of prepared) this.#machines.find(runnable.id)!.freeState(runnable);
+        for (const { runnable } of [...prepared, machine])
+          this.#machines.find(runnable.id)!.freeState(runnable);
         this.#fail(release, result, index);
         return;
       }
@@ -420,7 +421,7 @@ export class Upgrades {
   }
 
   #prepare({ table: after }: StagedMachine): Prepared | Failed {
-    const { calls } = this.#options;
+    const { calls, tables } = this.#options;
     const { activated: definition, name } = after;
     const { machine: id, version: to } = definition;
     const machine = this.#machines.find(id)!;
@@ -435,6 +436,7 @@ export class Upgrades {
       if (misfit) throw new DecoraftError('InvalidArgument', misfit);
       if (isSingle && before) calls.runLogged(migration, () => machine.passState(runnable, after));
       else if (isSingle) machine.initialize(runnable, after, { isReused: this.#machines.removals.has(id) });
+      tables.assertInitialRowsUnique(runnable);
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       return { kind: 'failed', table: after, thrown };

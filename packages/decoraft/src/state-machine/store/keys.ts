@@ -16,7 +16,7 @@
  * | `GARBAGE`, owner                       | empty; the owner has rows of cleared tables to delete    |
  * | `BLOCKED`, owner                       | empty; a table of the owner blocks the build of an index |
  * | scope, `ENTRY`, index, key, holder     | the value of the entry                                   |
- * | scope, `ENTRY_FAILURE`, index, holder  | empty; a staged index has thrown for the holder          |
+ * | scope, `ENTRY_FAILURE`, index, holder  | empty if a staged index has thrown; or duplicate rows    |
  * | scope, `PREFIX_COUNT`, index, prefix   | the number of entries with the prefix                    |
  * | scope, `DUPLICATE`, index, key         | empty; this key of a unique index has several holders    |
  * | `COVERAGE`, index                      | the number of entities that the index has reached        |

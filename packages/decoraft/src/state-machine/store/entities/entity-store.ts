@@ -42,6 +42,7 @@ import { digestFields } from '../../fields/value-digest.js';
 import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, NO_ENTITIES } from './entity-snapshot.js';
+import type { CheckedIndex } from '../indexes/initial-rows.js';
 import type { MachineIndexes } from '../indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader, type EntityRecord } from './record.js';
 import { EntityRows, NOT_INDEXED, toIndexed } from './rows.js';
@@ -541,19 +542,24 @@ export class EntityStore {
   }
 
   /** Serves the build of indexes. The fields of the entity stay as they are. @throws CallFailed */
-  addStagedEntries(key: string): void {
+  addStagedEntries(key: string, checked: readonly CheckedIndex[]): void {
     const { calls, machines } = this.#core;
     const { indexer, machine } = this;
-    if (indexer.staged.length === 0 || !this.#ownership.holds(machine.id, key)) return;
+    if (indexer.staged.length + checked.length === 0 || !this.#ownership.holds(machine.id, key)) return;
     const entity = this.load(key);
-    const { entries } = entity.header;
-    if (!entity.exists || indexer.hasStaged(entries)) return;
+    const { entries, version } = entity.header;
     const { runnable } = machines.staged.of(machine.id)!;
+    const needsCheck = checked.length > 0 && version < runnable.version;
+    if (!entity.exists || (indexer.hasStaged(entries) && !needsCheck)) return;
     const record = entity.encode();
     const added = calls.runLogged({ machine, method: `a new index of ${machine.name}`, key }, () =>
-      indexer.readStaged(key, () => new Entity(this, key, record).instantiate(this.#versions, runnable)),
+      indexer.readStaged(key, checked, () =>
+        new Entity(this, key, record).instantiate(this.#versions, runnable),
+      ),
     );
-    this.changeHeader(key, (own) => this.#setEntries(own, [...indexer.selectActive(entries), ...added]));
+    const active = indexer.selectActive(entries);
+    if (added.length > 0 || active !== entries)
+      this.changeHeader(key, (own) => this.#setEntries(own, [...active, ...added]));
   }
 
   /** Serves the sweep. If the migration throws, the entity keeps its fields. Returns false if it needs another visit. */

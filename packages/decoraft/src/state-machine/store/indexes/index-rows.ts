@@ -13,6 +13,7 @@
  */
 import {
   ByteReader,
+  bytesToKey,
   ByteWriter,
   DecoraftError,
   hash128,
@@ -27,7 +28,10 @@ import type { Draft } from '../row-changes.js';
 export const ID_LENGTH = 10;
 /** The last character of an ID is a capital letter, which stands for the options. */
 const FIRST_MARK = 0x41;
-/** The key of an entry for which the code of a staged release has thrown. No encoded key equals it. */
+/**
+ * The key of an entry for which the code of a staged release has thrown, or whose entity has duplicates
+ * among its initial rows. No encoded key equals it.
+ */
 export const FAILED = '\xff';
 
 interface IndexTraits {
@@ -141,6 +145,11 @@ export class IndexRows {
   /** Returns the first holders with a {@link FAILED} entry. */
   listFailed(index: string, limit: number): readonly RowKey[] {
     return this.listSuffixes(ENTRY_FAILURE + index, limit);
+  }
+
+  /** Returns the value of a holder's {@link FAILED} entry, which must exist. */
+  readFailure(index: string, holder: RowKey): string {
+    return bytesToKey(this.#draft.find(this.#scope + ENTRY_FAILURE + index + holder)!.value);
   }
 
   /** Whether an index has a {@link FAILED} entry, or duplicates. */

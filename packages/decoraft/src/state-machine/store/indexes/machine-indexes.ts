@@ -20,6 +20,7 @@ import { COVERAGE } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft, RowChanges } from '../row-changes.js';
 import { createIndexId, selectEntries, FAILED, IndexRows, type IndexSet, toIndexSet } from './index-rows.js';
+import { type CheckedIndex, checkInitialRows } from './initial-rows.js';
 import { OpenIndex } from './open-index.js';
 import { type EntityIndex, runIndexMethods } from './read-entry.js';
 import type { StagedMachine } from '../../replica/machines/staged-releases.js';
@@ -111,7 +112,7 @@ export class MachineIndexes {
   }
 
   /** Like {@link read}, for the staged indexes. An error, also of `wake`, is logged and becomes a `FAILED` entry. */
-  readStaged(key: string, wake: () => RegisteredMachine): Entries {
+  readStaged(key: string, checked: readonly CheckedIndex[], wake: () => RegisteredMachine): Entries {
     const { effects, visibleIndex: index } = this.#core;
     const { name: machine } = this.#store.machine.active;
     const report = (thrown: unknown): void => {
@@ -119,11 +120,13 @@ export class MachineIndexes {
       effects.addEffects([{ kind: 'entity-failed', index, machine, key, code: 'Internal', message }]);
     };
     try {
-      return runIndexMethods(wake(), this.staged, this.#core, report);
+      const entity = wake();
+      const entries = runIndexMethods(entity, this.staged, this.#core, report);
+      return [...entries, ...checkInitialRows(entity.instance, checked)];
     } catch (thrown) {
       rethrowFault();
       report(thrown);
-      return this.staged.map(({ id }) => ({ index: id, key: FAILED, value: '' }));
+      return [...this.staged, ...checked].map(({ id }) => ({ index: id, key: FAILED, value: '' }));
     }
   }
 

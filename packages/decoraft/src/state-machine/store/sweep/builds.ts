@@ -15,7 +15,8 @@ import { compareKeys, type IndexBuild, type MachineId } from '../../../protocol/
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { Section } from '../../replica/common/sections.js';
 import type { Index } from '../indexes/index-rows.js';
-import { getStagedTables } from '../tables/table-indexes.js';
+import type { CheckedIndex } from '../indexes/initial-rows.js';
+import { getStagedTables, listCheckedIndexes } from '../tables/table-indexes.js';
 import { describeEntityProblems, describeTableProblems, listBlockedOwners } from './problems.js';
 import { type Pass, runRound, type SweptGroup } from './round.js';
 
@@ -96,8 +97,9 @@ export class IndexBuilds {
     if (!build) return;
     const isFirstRound = build.dueMs === 0;
     const pace = isFirstRound ? semantics.sweeps.fast : semantics.sweeps.build;
+    const checked = this.#listCheckedIndexes(machine);
     for (const key of build.changed) {
-      yield* calls.step(() => entities.stores.get(machine)!.addStagedEntries(key));
+      yield* calls.step(() => entities.stores.get(machine)!.addStagedEntries(key, checked));
       yield;
     }
     build.changed.clear();
@@ -107,7 +109,7 @@ export class IndexBuilds {
       pace,
       visitRows: build.hasRows ? (key, budget) => tables.addStagedEntries(machine, key, budget) : undefined,
       *visitEntity(store, key) {
-        yield* calls.step(() => store.addStagedEntries(key));
+        yield* calls.step(() => store.addStagedEntries(key, checked));
         build.visited += 1;
       },
     });
@@ -138,15 +140,15 @@ export class IndexBuilds {
     const store = this.#core.tables.getStore(machine);
     const count = this.#core.entities.stores.get(machine)?.status.count ?? 1;
     const pending = build.hasPassEnded ? 0 : Math.max(1, count - build.visited);
-    const toBuild = ({ place }: Index, problems: readonly string[]) => ({ name: place, pending, problems });
-    return [
-      ...this.#listEntityIndexes(machine).map((index) =>
-        toBuild(index, describeEntityProblems(store, index, limit)),
-      ),
-      ...this.#listTableIndexes(machine).map((index) =>
-        toBuild(index, describeTableProblems(store, index, limit)),
-      ),
-    ];
+    const byPlace = new Map<string, readonly string[]>();
+    // The index of a table may have problems both in stored rows and in initial rows.
+    const add = ({ place }: Index, problems: readonly string[]) =>
+      byPlace.set(place, [...(byPlace.get(place) ?? []), ...problems].slice(0, limit));
+    for (const index of this.#listEntityIndexes(machine))
+      add(index, describeEntityProblems(store, index, limit));
+    for (const index of this.#listTableIndexes(machine))
+      add(index, describeTableProblems(store, index, limit));
+    return Array.from(byPlace, ([name, problems]) => ({ name, pending, problems }));
   }
 
   #listTableIndexes(machine: MachineId): readonly Index[] {
@@ -154,8 +156,16 @@ export class IndexBuilds {
     return store ? [...getStagedTables(store).values()].flatMap(({ indexes }) => indexes) : [];
   }
 
+  /** Returns the staged indexes whose entries or failures are stored in the records of entities. */
   #listEntityIndexes(machine: MachineId): readonly Index[] {
-    return this.#core.entities.stores.get(machine)?.indexer.staged ?? [];
+    const staged = this.#core.entities.stores.get(machine)?.indexer.staged ?? [];
+    return [...staged, ...this.#listCheckedIndexes(machine)];
+  }
+
+  /** A single machine migrates at the switch, which checks its initial rows. */
+  #listCheckedIndexes(machine: MachineId): readonly CheckedIndex[] {
+    const { entities, tables } = this.#core;
+    return entities.stores.has(machine) ? listCheckedIndexes(tables.getStore(machine)) : [];
   }
 }
 

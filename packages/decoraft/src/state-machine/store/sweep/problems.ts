@@ -39,6 +39,10 @@ function describeProblems(
   const duplicates = rows
     .listDuplicates(id, limit)
     .map((holders) => `${holders.map(format).join(', ')} have the same key`);
-  const failed = rows.listFailed(id, limit).map((holder) => `the new code throws for ${format(holder)}`);
+  const failed = rows.listFailed(id, limit).flatMap((holder) => {
+    const initialDuplicates = decodeText(rows.readFailure(id, holder));
+    if (initialDuplicates === '') return `the new code throws for ${format(holder)}`;
+    return initialDuplicates.split('\n').map((names) => `${names} of ${format(holder)} have the same key`);
+  });
   return [...duplicates, ...failed].slice(0, limit);
 }

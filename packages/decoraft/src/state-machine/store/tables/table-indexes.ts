@@ -4,6 +4,7 @@ import { getConstraints, getTable } from '../../fields/table-fields.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { StagedMachine } from '../../replica/machines/staged-releases.js';
 import { createIndexId, type Index, type IndexSet, toIndexSet } from '../indexes/index-rows.js';
+import type { CheckedIndex } from '../indexes/initial-rows.js';
 import type { MachineStore } from '../machine-store.js';
 
 /** A table to which a staged release adds indexes. */
@@ -40,16 +41,46 @@ export function getStagedTables(store: MachineStore): StagedTables {
   return stagedByMachine.get(machine)!;
 }
 
-function listStagedTables(store: MachineStore, machine: StagedMachine): StagedTables {
+/** Returns the staged indexes in which the initial rows of an instance must have no duplicates. */
+export function listCheckedIndexes(store: MachineStore): readonly CheckedIndex[] {
+  const machine = store.core.machines.staged.of(store.id);
+  if (!machine) return [];
   const { runnable } = machine;
+  const steps = store.machine.getMigrations(store.machine.active.table, runnable);
+  const mayFillTables = steps.some(({ converter }) => converter?.instance.migrate !== undefined);
+  const activeNames = mapActiveNames(store, runnable);
+  return runnable.tables.flatMap((table) => {
+    // An existing table counts too: an entity may still await the earlier migration that fills it.
+    const isChecked = (index: Index) =>
+      Object.hasOwn(activeNames, table)
+        ? getStagedTables(store).get(activeNames[table]!)?.indexes.includes(index)
+        : mayFillTables;
+    return getTableIndexes(runnable, table)
+      .unique.filter(isChecked)
+      .map(({ name, place }) => {
+        // The result of a check depends on the migrations as well, so it must not count for another release.
+        const code = `${table} ${name} ${machine.table.behaviour}`;
+        return { id: createIndexId(code, { countPrefix: undefined, isUnique: true }), name, place, table };
+      });
+  });
+}
+
+/** Returns the active names of the tables that a staged class keeps, by their names in that class. */
+function mapActiveNames(store: MachineStore, runnable: RegisteredMachine): Readonly<Record<string, string>> {
   const { active } = store.machine;
   // After a rollback, tables that the active class lacks still have their rows.
   const ignored = store.core.machines.activations.of(store.id)?.activated.rollback?.ignoredFields ?? [];
   let activeNames = Object.fromEntries([...active.tables, ...ignored].map((name) => [name, name]));
   for (const step of store.machine.getMigrations(active.table, runnable))
     activeNames = carryFields(activeNames, step);
+  return activeNames;
+}
+
+function listStagedTables(store: MachineStore, machine: StagedMachine): StagedTables {
+  const { runnable } = machine;
+  const { active } = store.machine;
   const tables = new Map<string, StagedTable>();
-  for (const [name, activeName] of Object.entries(activeNames)) {
+  for (const [name, activeName] of Object.entries(mapActiveNames(store, runnable))) {
     const existing = new Set(getTableIndexes(active, activeName).all.map(({ id }) => id));
     const indexes = getTableIndexes(runnable, name).all.filter(({ id }) => !existing.has(id));
     if (indexes.length > 0) tables.set(activeName, { machine, name, indexes });

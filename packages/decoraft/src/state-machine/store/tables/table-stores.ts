@@ -23,7 +23,7 @@
  * 5. `table-methods.ts`: the methods that the user calls. `ranges.ts` implements `range` and `page`.
  * 6. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
  */
-import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
 import { type MachineId, readMany } from '../../../protocol/index.js';
 import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
 import { CallFailed } from '../../replica/execution/user-calls.js';
@@ -32,11 +32,13 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
 import { initialRows } from '../../fields/table-fields.js';
+import { listInitialDuplicates } from '../indexes/initial-rows.js';
 import { MachineStore, type RowListeners } from '../machine-store.js';
 import type { RowChanges } from '../row-changes.js';
 import { getConstruction, getOldestVersion, readSummary, type Summary, writeSummary } from '../summary.js';
 import { InstanceTables } from './instance-tables.js';
 import { reportFailedRow } from './rewrite.js';
+import { listCheckedIndexes } from './table-indexes.js';
 
 /** The part of a snapshot that tables need in addition to their rows. */
 interface SavedState {
@@ -99,6 +101,19 @@ export class TableStores {
   open(machine: RegisteredMachine, changes?: RowChanges): InstanceTables | undefined {
     if (machine.tables.length === 0) return undefined;
     return new InstanceTables(this.getStore(machine.id), machine, changes);
+  }
+
+  /** @throws DecoraftError `AlreadyExists` if `migrate()` has given duplicates to a table of a staged single machine. */
+  assertInitialRowsUnique({ id, instance }: RegisteredMachine): void {
+    if (!initialRows.has(instance)) return;
+    const problems = listCheckedIndexes(this.getStore(id)).flatMap((index) =>
+      listInitialDuplicates(instance, index).map((rows) => `${index.place}: ${rows} have the same key`),
+    );
+    if (problems.length > 0)
+      throw new DecoraftError(
+        'AlreadyExists',
+        `${problems.join('; ')}; correct that data, or remove the duplicates in migrate()`,
+      );
   }
 
   /** If the `migrate()` of an instance has turned a Map into a table, stores its rows. */
