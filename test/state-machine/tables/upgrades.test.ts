@@ -155,6 +155,32 @@ describe.each([
     expect(log.read(({ prices }) => prices.index('falling').range({ limit: 1_000 }).length)).toBe(498);
   });
 
+  it('a build follows more written rows than one round visits', () => {
+    const log = upgrade(OnDisk, Indexed, 300);
+    log.run(({ prices }) => toCents(900).forEach((_, price) => prices.set(-1 - price, price)));
+    log.restart();
+    log.settle(1);
+    expect(log.read(({ prices }) => prices.index('falling').range({ limit: 1 })[0]!.value)).toBe(899);
+  });
+
+  it('a fault of a new index fails the deployment, and not the command that writes the row', () => {
+    const descend = (price: number): number => (price < 0 ? 1 + descend(price) : price);
+    class Endless extends Scripted {
+      prices = table<number, number, 'endless'>({ indexes: { endless: descend } });
+    }
+    defineMigration(define(Endless, 'prices'), OnDisk);
+    const logs = [upgrade(OnDisk, Endless, 300), upgrade(OnDisk, OnDisk, 300)] as const;
+    for (const log of logs) {
+      log.run(({ prices }) => prices.set(0, -1));
+      log.settle();
+      log.restart();
+    }
+    const [failed, untouched] = logs;
+    expect(failed.replica.upgrades.listReleases()).toEqual(untouched.replica.upgrades.listReleases());
+    expect(failed.read(({ prices }) => prices.get(0))).toBe(-1);
+    expect(failed.replica.rows.bytes).toBe(untouched.replica.rows.bytes);
+  });
+
   it('a new index is built over long stored strings, and returns them whole', () => {
     const toTitle = (price: number): string => `${'long title '.repeat(99)}${price % 2}`;
     class Titled extends Scripted {
@@ -208,6 +234,7 @@ describe.each([
     log.restart(host(InCents));
     expect(JSON.stringify(log.activate().effects)).toContain('cannot convert the row 1n');
     log.run(({ prices }) => prices.set(2n as never, -1));
+    log.settle();
     expect(listProblems(log)).toEqual(['row 1n', 'row 2n'].map((row) => expect.stringContaining(row)));
   });
 

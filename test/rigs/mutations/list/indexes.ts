@@ -80,6 +80,20 @@ export const INDEXES: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'indexes: a build misses written rows',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/row-changes.ts',
+    find: 'if (needsBuild)',
+    replace: 'if (false)',
+  },
+  {
+    name: 'indexes: a build only follows the first written rows',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/sweep/builds.ts',
+    find: 'while (used >= budget)',
+    replace: 'while (false)',
+  },
+  {
     name: 'indexes: the root switches before its parts are ready',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/features/split/joint-switch.ts',

@@ -13,6 +13,7 @@
  * | owner = `OWNERS`, slot, entity         | the list of the instance's tables: see `directory.ts`    |
  * | table = owner, generation              | no row; live queries read this key to notice a `clear()` |
  * | table, `VALUES`, key                   | one row of the table: see `tables/row-content.ts`        |
+ * | table, `UNBUILT`, key                  | empty; the row lacks its staged entries since a write    |
  * | `GARBAGE`, owner                       | empty; the owner has rows of cleared tables to delete    |
  * | `BLOCKED`, owner                       | empty; a table of the owner blocks the build of an index |
  * | scope, `ENTRY`, index, key, holder     | the value of the entry                                   |
@@ -42,6 +43,7 @@ const OWNERS = '\x10';
 export const GARBAGE = '\x11';
 export const VALUES = '\x12';
 export const BLOCKED = '\x13';
+export const UNBUILT = '\x14';
 export const ENTRY = '\x20';
 export const ENTRY_FAILURE = '\x21';
 export const COVERAGE = '\x22';

@@ -33,6 +33,8 @@ interface Change<Value> {
 
 export interface DirectoryChange extends Change<Directory> {
   readonly machine: RegisteredMachine;
+  /** Whether a row of a table with staged indexes was written or deleted. */
+  needsBuild: boolean;
 }
 
 /** An entry that a command has added to a unique index. */
@@ -156,7 +158,8 @@ export class Draft {
       const isChanged = after ? !areEqualBytes(after, before) : before !== undefined;
       if (isChanged) hash = (hash + store.replace(key, before, after)) | 0;
     }
-    for (const { after, before, machine } of this.directories) {
+    for (const { after, before, machine, needsBuild } of this.directories) {
+      if (needsBuild) store.core.builds.noteWrite(store.id, machine.key);
       initialRows.delete(machine.instance);
       if (after === before) continue;
       const heads = after.heads.map((head) => this.#correctLastKey(head));

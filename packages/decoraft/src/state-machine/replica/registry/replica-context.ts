@@ -1,4 +1,5 @@
 import type { LoggedPrincipal } from '../../../base/index.js';
+import type { MachineId } from '../../../protocol/index.js';
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { LiveResults } from '../live/live-results.js';
@@ -21,6 +22,11 @@ export interface ReplicaContext extends SemanticsSource {
   readonly calls: UserCalls;
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
+  /** See `IndexBuilds`. */
+  readonly builds: {
+    noteChange(machine: MachineId, key: string): void;
+    noteWrite(machine: MachineId, key: string | undefined): void;
+  };
   readonly features: Pick<Features, 'ownership' | 'pausedMachines'>;
   /** The log time, in milliseconds since 1970. */
   readonly time: number;

@@ -19,13 +19,7 @@
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
 import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
-import {
-  checkEntityKey,
-  hasPartitions,
-  type MachineId,
-  MAX_LISTED_KEYS,
-  type SessionId,
-} from '../../../protocol/index.js';
+import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import { CallFailed, type UserCall } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -75,7 +69,6 @@ export interface EntityStoresOptions {
 export interface EntityGroup extends ReplicaContext {
   readonly options: EntityStoresOptions;
   readonly tables: TableStores;
-  readonly builds: { noteChange(machine: MachineId, key: string): void };
   readonly messages: { readonly state: { readonly lastRange: number } };
   readonly commands: {
     release(machine: RegisteredMachine, session: EndedSession, limit: number, key: string): boolean;

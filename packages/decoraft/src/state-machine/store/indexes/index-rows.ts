@@ -22,7 +22,7 @@ import {
 } from '../../../base/index.js';
 import { encodePrefix, hasNullPart, listPrefixes, toPrefixRange } from '../../../rows/index.js';
 import type { Entries, StoredEntry } from '../../replica/common/stored-entries.js';
-import { DUPLICATE, ENTRY, ENTRY_FAILURE, PREFIX_COUNT } from '../keys.js';
+import { DUPLICATE, ENTRY, ENTRY_FAILURE, PREFIX_COUNT, UNBUILT } from '../keys.js';
 import type { Draft } from '../row-changes.js';
 
 export const ID_LENGTH = 10;
@@ -33,6 +33,8 @@ const FIRST_MARK = 0x41;
  * among its initial rows. No encoded key equals it.
  */
 export const FAILED = '\xff';
+/** Stands for the staged entries of a written row, until the build computes them. It belongs to no index. */
+export const PLACEHOLDER: StoredEntry = { index: '', key: UNBUILT, value: '' };
 
 interface IndexTraits {
   readonly isUnique: boolean;
@@ -183,7 +185,7 @@ export class IndexRows {
       const { index, key, value } = entry;
       const other = others[at];
       if (key === '' || (key === other?.key && index === other.index && value === other.value)) continue;
-      byRow.set(this.#scope + (key === FAILED ? ENTRY_FAILURE + index : ENTRY + index + key) + holder, entry);
+      byRow.set(this.#scope + toRowStart(entry) + holder, entry);
     }
     return byRow;
   }
@@ -192,7 +194,7 @@ export class IndexRows {
   #noteMove(entry: StoredEntry, change: 1 | -1): void {
     const { index, key } = entry;
     const { countPrefix, isUnique } = readTraits(index);
-    if (key === FAILED) return;
+    if (key === FAILED || index === PLACEHOLDER.index) return;
     if (countPrefix !== undefined)
       for (const prefix of listPrefixes(key, countPrefix))
         this.addCount(PREFIX_COUNT + index + prefix, change);
@@ -208,6 +210,11 @@ export class IndexRows {
   #toMark({ index, key }: StoredEntry): RowKey {
     return this.#scope + DUPLICATE + index + key;
   }
+}
+
+function toRowStart({ index, key }: StoredEntry): RowKey {
+  if (index === PLACEHOLDER.index) return UNBUILT;
+  return key === FAILED ? ENTRY_FAILURE + index : ENTRY + index + key;
 }
 
 const decodeCount = (value: Uint8Array | undefined): number => (value ? new ByteReader(value).u53() : 0);

@@ -6,7 +6,7 @@
  * 1. One pass visits each user. It wakes a copy with the staged class, and adds the entries of that copy to the record.
  *    The stored fields stay as they are, so cancelling the release loses nothing.
  * 2. A command only computes the entries of active indexes. If the pass has already visited its entity, the next round
- *    visits that entity again. A row of a table receives its staged entries whenever it is written.
+ *    visits that entity again. It also visits the rows of tables that commands have written.
  * 3. If two users share an address, or the code throws for one, the build is *blocked*. A command that corrects such a
  *    user is a change like any other, so the build then ends by itself.
  */
@@ -28,6 +28,8 @@ interface Build<Keys = Set<string>> extends Pass {
   visited: number;
   /** The entities that have changed since their visits. */
   readonly changed: Keys;
+  /** The instances whose tables have changed since the last round. A single machine has the empty key. */
+  readonly written: Keys;
 }
 
 /** One build for each machine to which a staged release adds indexes. Replicated, with their order. */
@@ -51,7 +53,7 @@ export class IndexBuilds {
   get nextDueMs(): number {
     let nextDueMs = Infinity;
     for (const build of this.#builds.values())
-      if (build.changed.size > 0 || this.#hasTurn(build)) nextDueMs = Math.min(nextDueMs, build.dueMs);
+      if (hasChanges(build) || this.#hasTurn(build)) nextDueMs = Math.min(nextDueMs, build.dueMs);
     return nextDueMs;
   }
 
@@ -70,6 +72,7 @@ export class IndexBuilds {
       hasPassEnded: false,
       visited: 0,
       changed: new Set(),
+      written: new Set(),
     });
   }
 
@@ -86,8 +89,13 @@ export class IndexBuilds {
     if (build && (build.hasPassEnded || compareKeys(key, build.after) <= 0)) build.changed.add(key);
   }
 
+  /** Must be called when a row of a table with staged indexes is written or deleted. */
+  noteWrite(machine: MachineId, key = ''): void {
+    this.#builds.get(machine)?.written.add(key);
+  }
+
   /**
-   * Visits all changed entities, so that no rate of commands can outrun a build. Then runs a round, if one is due.
+   * Visits all changed entities and rows, so that no rate of commands can outrun a build. Then runs a due round.
    *
    * @throws CallFailed If the staged code runs out of time, memory or stack.
    */
@@ -103,11 +111,15 @@ export class IndexBuilds {
       yield;
     }
     build.changed.clear();
+    for (const key of build.written) yield* this.#visitWrittenRows(machine, key || undefined, pace.budget);
+    build.written.clear();
     if (!isFirstRound && !this.#hasTurn(build)) build.dueMs = time + pace.intervalMs;
     if (build.dueMs > time) return;
     build.hasPassEnded = yield* runRound(this.#core, machine, build, {
       pace,
-      visitRows: build.hasRows ? (key, budget) => tables.addStagedEntries(machine, key, budget) : undefined,
+      visitRows: build.hasRows
+        ? (key, budget) => tables.addStagedEntries(machine, key, budget, 'all')
+        : undefined,
       *visitEntity(store, key) {
         yield* calls.step(() => store.addStagedEntries(key, checked));
         build.visited += 1;
@@ -115,6 +127,16 @@ export class IndexBuilds {
     });
     // A blocked build may last for days, and must not keep the key of an entity that is erased meanwhile.
     if (build.hasPassEnded) build.after = '';
+  }
+
+  /** @param budget Limits each call, so that many rows do not exceed its time limit. */
+  *#visitWrittenRows(machine: MachineId, key: string | undefined, budget: number): PausableWork {
+    const { calls, tables } = this.#core;
+    let used: number;
+    do {
+      used = yield* calls.step(() => tables.addStagedEntries(machine, key, budget, 'written'));
+      yield;
+    } while (used >= budget);
   }
 
   /** The passes run one after the other, so that a round is as short for thirty classes as for one. */
@@ -169,17 +191,21 @@ export class IndexBuilds {
   }
 }
 
-const hasWork = ({ changed, hasPassEnded }: Build): boolean => !hasPassEnded || changed.size > 0;
+const hasChanges = ({ changed, written }: Build): boolean => changed.size + written.size > 0;
+const hasWork = (build: Build): boolean => !build.hasPassEnded || hasChanges(build);
 
 function encodeBuilds(builds: ReadonlyMap<MachineId, Build>): Uint8Array {
   const saved = Array.from(builds, ([machine, build]) => [
     machine,
-    { ...build, changed: [...build.changed] },
+    { ...build, changed: [...build.changed], written: [...build.written] },
   ]);
   return new ByteWriter().text(JSON.stringify(saved)).finish();
 }
 
 function decodeBuilds(bytes: Uint8Array): readonly (readonly [MachineId, Build])[] {
   const saved = JSON.parse(new ByteReader(bytes).text()) as [MachineId, Build<string[]>][];
-  return saved.map(([machine, build]) => [machine, { ...build, changed: new Set(build.changed) }]);
+  return saved.map(([machine, build]) => [
+    machine,
+    { ...build, changed: new Set(build.changed), written: new Set(build.written) },
+  ]);
 }

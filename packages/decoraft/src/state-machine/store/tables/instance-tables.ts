@@ -8,7 +8,7 @@ import type { Directory, TableHead } from '../directory.js';
 import { toTablePrefix } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { type DirectoryChange, type Draft, RowChanges } from '../row-changes.js';
-import { addStagedEntries, type RewriteOptions, rewriteRows } from './rewrite.js';
+import { buildNextRows, buildWrittenRows, type RewriteOptions, rewriteRows } from './rewrite.js';
 import { decodeStoredRow } from './row-content.js';
 import { OpenTable } from './table-methods.js';
 import { TableRows } from './table-rows.js';
@@ -90,7 +90,7 @@ export class InstanceTables implements OpenTables {
     if (this.#change) return this.#change;
     const { machine, store } = this;
     const before = store.directories.get(machine.key);
-    this.#change = { machine, before, after: before };
+    this.#change = { machine, before, after: before, needsBuild: false };
     this.draft.directories.push(this.#change);
     if (before.heads.length > 0) this.#adaptToCode(before);
     for (const [name, rows] of initialRows.get(machine.instance) ?? []) {
@@ -119,10 +119,14 @@ export class InstanceTables implements OpenTables {
   }
 
   /** Like {@link rewrite}, for the build of staged indexes. */
-  addStagedEntries(budget: number): number {
+  addStagedEntries(budget: number, rows: 'all' | 'written'): number {
     let used = 0;
-    for (const name of getStagedTables(this.store).keys())
-      used += addStagedEntries(new TableRows(this, name), budget - used);
+    for (const name of getStagedTables(this.store).keys()) {
+      const table = new TableRows(this, name);
+      // A pass also finds written rows, if an earlier build of the same release was cancelled.
+      used += buildWrittenRows(table, budget - used);
+      if (rows === 'all') used += buildNextRows(table, budget - used);
+    }
     this.changes.commit();
     return used;
   }

@@ -7,7 +7,7 @@ import { getRangeAfter, type MachineRow, toPrefixRange } from '../../../rows/ind
 import { reportBug } from '../../fields/bugs.js';
 import { encodeRow } from '../../fields/table-fields.js';
 import type { CallFailed } from '../../replica/execution/user-calls.js';
-import { VALUES } from '../keys.js';
+import { UNBUILT, VALUES } from '../keys.js';
 import { decodeStoredRow, readContent } from './row-content.js';
 import { formatEncodedKey, type TableRows } from './table-rows.js';
 
@@ -30,7 +30,7 @@ export function rewriteRows(
 ): number {
   const { head, tables } = table;
   if (head?.rewriteAfter === undefined || budget <= 0) return 0;
-  const { rewriteAfter, rows, used } = takeRows(table, head.rewriteAfter, budget);
+  const { rewriteAfter, rows, used } = takeRows(table, scanAfter(table, head.rewriteAfter, budget), budget);
   let { failedBehaviour } = head;
   for (const before of rows) {
     const key = table.getPosition(before, VALUES);
@@ -50,12 +50,20 @@ export function rewriteRows(
 }
 
 /** Like {@link rewriteRows}, for a table with staged indexes. Changes no value, and runs no code of the active release. */
-export function addStagedEntries(table: TableRows, budget: number): number {
+export function buildNextRows(table: TableRows, budget: number): number {
   const after = table.head?.rewriteAfter;
   if (after === undefined || budget <= 0) return 0;
-  const { rewriteAfter, rows, used } = takeRows(table, after, budget);
-  for (const row of rows) table.replace(table.getPosition(row, VALUES), row, decodeStoredRow(row.value));
+  const { rewriteAfter, rows, used } = takeRows(table, scanAfter(table, after, budget), budget);
+  table.build(rows);
   table.tables.setHead({ ...table.head!, rewriteAfter });
+  return used;
+}
+
+/** Like {@link buildNextRows}, for the rows that commands have written. */
+export function buildWrittenRows(table: TableRows, budget: number): number {
+  if (!table.head || budget <= 0) return 0;
+  const { rows, used } = takeRows(table, scanWritten(table, budget), budget);
+  table.build(rows);
   return used;
 }
 
@@ -72,12 +80,20 @@ export function reportFailedRow({ name, tables }: TableRows, key: RowKey, thrown
   tables.store.reportRow(tables.machine, DecoraftError.from(thrown).code, message);
 }
 
-/** Collects the rows that follow a key. They are read first, because no row may be written during a scan. */
-function takeRows(table: TableRows, after: RowKey, budget: number) {
+function scanAfter(table: TableRows, after: RowKey, expectedCount: number): Iterable<MachineRow> {
+  return table.scan(getRangeAfter(toPrefixRange(VALUES), VALUES + after), expectedCount);
+}
+
+function* scanWritten(table: TableRows, limit: number): Iterable<MachineRow> {
+  for (const key of table.indexRows.listSuffixes(UNBUILT, limit)) yield table.find(key)!;
+}
+
+/** Collects the first rows of a scan. They are read first, because no row may be written during a scan. */
+function takeRows(table: TableRows, scan: Iterable<MachineRow>, budget: number) {
   const { sweeps, tables } = table.draft.store.core.semantics;
   const rows: MachineRow[] = [];
   let used = 0;
-  for (const row of table.scan(getRangeAfter(toPrefixRange(VALUES), VALUES + after), budget)) {
+  for (const row of scan) {
     rows.push(row);
     // A small row costs 1. A large row costs more, so that a round rewrites about `bytesPerRound`.
     used += Math.ceil((sweeps.fast.budget * row.value.length) / tables.bytesPerRound);

@@ -11,7 +11,14 @@ import {
 } from '../../replica/common/stored-entries.js';
 import { listConversions } from '../../replica/machines/row-migration.js';
 import type { TableHead } from '../directory.js';
-import { FAILED, type Index, IndexRows, type IndexSet, selectEntries } from '../indexes/index-rows.js';
+import {
+  FAILED,
+  type Index,
+  IndexRows,
+  type IndexSet,
+  PLACEHOLDER,
+  selectEntries,
+} from '../indexes/index-rows.js';
 import { VALUES } from '../keys.js';
 import type { Draft } from '../row-changes.js';
 import type { InstanceTables } from './instance-tables.js';
@@ -112,7 +119,8 @@ export class TableRows {
   }
 
   /**
-   * Changes a row together with its index entries and the head. Adds the entries of staged indexes.
+   * Changes a row together with its index entries and the head. Leaves the entries of staged indexes to the build,
+   * because an endless loop in their code must not fail a command of the active release.
    *
    * @param current The result of {@link find} for this key.
    * @param row `undefined` deletes the row.
@@ -124,10 +132,32 @@ export class TableRows {
     row: StoredRow | undefined,
     unique?: readonly Index[],
   ): void {
+    if (!this.#staged) return this.#write(key, current, row, unique);
+    this.tables.open().needsBuild = true;
+    this.#write(key, current, row && this.#withStagedEntries(row, [PLACEHOLDER]), unique);
+  }
+
+  /** Gives stored rows their entries in the staged indexes, and notes whether the table blocks the switch. */
+  build(rows: readonly MachineRow[]): void {
+    const staged = this.#staged!;
+    for (const current of rows) {
+      const key = this.getPosition(current, VALUES);
+      const row = decodeStoredRow(current.value);
+      this.#write(key, current, this.#withStagedEntries(row, this.#readStagedEntries(key, row, staged)));
+    }
+    const head = this.head!;
+    const isBlocked = staged.indexes.some((index) => this.indexRows.isBlocked(index));
+    if (isBlocked !== head.isBlocked) this.tables.setHead({ ...head, isBlocked });
+  }
+
+  #write(
+    key: RowKey,
+    current: MachineRow | undefined,
+    after: StoredRow | undefined,
+    unique?: readonly Index[],
+  ): void {
     const { draft, name, tables } = this;
     const head = this.head ?? tables.addHead(name);
-    const staged = this.#staged;
-    const after = row && staged ? this.#addStagedEntries(key, row, staged) : row;
     const stored = current?.value;
     const before = stored && decodeStoredRow(stored);
     draft.replace(head.prefix + VALUES + key, stored, after && encodeStoredRow(after));
@@ -136,18 +166,15 @@ export class TableRows {
     const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
     const bytes = head.bytes + (after?.weight ?? 0) - (before?.weight ?? 0);
     const lastKey = key > head.lastKey ? key : head.lastKey;
-    const isBlocked = staged?.indexes.some((index) => this.indexRows.isBlocked(index)) ?? false;
-    if (bytes !== head.bytes || isBlocked !== head.isBlocked)
-      tables.setHead({ ...head, size, bytes, lastKey, isBlocked });
+    if (bytes !== head.bytes) tables.setHead({ ...head, size, bytes, lastKey });
     if (size === 0) tables.removeHead(name);
   }
 
-  #addStagedEntries(key: RowKey, row: StoredRow, staged: StagedTable): StoredRow {
-    const active = selectEntries(row.entries, this.indexes);
-    return { ...row, entries: [...active, ...this.#readStagedEntries(key, row, staged)] };
+  #withStagedEntries(row: StoredRow, staged: Entries): StoredRow {
+    return { ...row, entries: [...selectEntries(row.entries, this.indexes), ...staged] };
   }
 
-  /** An error blocks the switch. It must not fail a command of the active release. */
+  /** An error blocks the switch. */
   #readStagedEntries(
     key: RowKey,
     row: StoredRow,

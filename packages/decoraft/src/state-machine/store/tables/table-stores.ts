@@ -135,13 +135,13 @@ export class TableStores {
   }
 
   /** Like {@link rewrite}, for `InstanceTables.addStagedEntries`. @throws CallFailed */
-  addStagedEntries(id: MachineId, key: string | undefined, budget: number): number {
+  addStagedEntries(id: MachineId, key: string | undefined, budget: number, rows: 'all' | 'written'): number {
     const store = this.getStore(id);
     if (store.directories.get(key).heads.length === 0) return 0;
     const machine = { ...store.machine.active, key };
     const call = { machine, method: `a new index of ${machine.name}`, key };
     return this.#core.calls.runLogged(call, () =>
-      new InstanceTables(store, machine).addStagedEntries(budget),
+      new InstanceTables(store, machine).addStagedEntries(budget, rows),
     );
   }
 
