@@ -415,7 +415,8 @@ export class MachineUpgradeCoordinator implements Duty {
 /** Any client can read a wait, so it names no key. */
 function listWaitsForIndexes({ replica }: RaftNode): readonly Wait[] {
   if (replica.machines.staged.all.length === 0) return [];
-  return replica.upgrades.listReleases().flatMap(({ application, staged }) => {
+  // One problem is enough to show that a release is blocked.
+  return replica.upgrades.listReleases(1).flatMap(({ application, staged }) => {
     if (!staged) return [];
     const subject = `release ${staged.release} of ${application}`;
     return {

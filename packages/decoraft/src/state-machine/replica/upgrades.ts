@@ -149,8 +149,12 @@ export class Upgrades {
     return toDefinition(this.#machines.find(machine)!.newest).table === table ? failure : undefined;
   }
 
-  /** Returns the release that each application runs, by name. Omits those that only have system machines. */
-  listReleases(): readonly ApplicationRelease[] {
+  /**
+   * Returns the release that each application runs, by name. Omits those that only have system machines.
+   *
+   * @param maxProblems The most problems to list for each staged index.
+   */
+  listReleases(maxProblems = MAX_LISTED_PROBLEMS): readonly ApplicationRelease[] {
     const releases = Array.from(this.#machines.activations.byApplication, ([application, tables]) => {
       const [{ release, rolledBackFrom }] = tables;
       const listed = tables.filter(({ activated }) => !isSystemMachine(activated.machine));
@@ -160,7 +164,7 @@ export class Upgrades {
         release,
         machines: listed.map(({ name }) => name).toSorted(),
         rolledBackFrom,
-        staged: this.#describeStaged(application),
+        staged: this.#describeStaged(application, maxProblems),
         leftOver: listed.filter(({ isLeftOver }) => isLeftOver).map(({ name }) => name),
         failure: failed && { release: failed.release, machine: failed.machine, reason: failed.message },
       };
@@ -170,7 +174,7 @@ export class Upgrades {
       .toSorted((one, other) => compareText(one.application, other.application));
   }
 
-  #describeStaged(application: string): ApplicationRelease['staged'] {
+  #describeStaged(application: string, maxProblems: number): ApplicationRelease['staged'] {
     const { builds, features } = this.#options;
     const staged = this.#machines.staged.find(application);
     if (!staged) return undefined;
@@ -179,9 +183,7 @@ export class Upgrades {
       waitsFor: features.ownership.listAwaited(staged),
     };
     try {
-      const indexes = staged.machines.flatMap(({ runnable }) =>
-        builds.describe(runnable.id, MAX_LISTED_PROBLEMS),
-      );
+      const indexes = staged.machines.flatMap(({ runnable }) => builds.describe(runnable.id, maxProblems));
       return { ...status, indexes };
     } catch {
       // Monitoring must continue after the disk has failed.
@@ -420,14 +422,13 @@ export class Upgrades {
     else if (newer.release < older.release) this.history.retiredIndex = index;
   }
 
-  #prepare({ table: after }: StagedMachine): Prepared | Failed {
+  #prepare({ runnable, table: after }: StagedMachine): Prepared | Failed {
     const { calls, tables } = this.#options;
     const { activated: definition, name } = after;
     const { machine: id, version: to } = definition;
     const machine = this.#machines.find(id)!;
     // Instances with keys migrate one by one, later.
     const isSingle = !this.#machines.getInstances(id).keys;
-    const runnable = machine.select(after);
     const before = this.#machines.activations.of(id);
     const from = before?.activated.version;
     const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };

@@ -78,7 +78,12 @@ export class Sweeps {
     if (hasNewCode || hasRows) this.maybeBegin(machine, { hasRows, isRetry });
   }
 
-  /** Starts a sweep if the data of a machine needs one. A sweep in progress starts again if it has new work. */
+  /**
+   * Starts a sweep if the data of a machine needs one. A sweep in progress starts again if it has new work.
+   *
+   * `followsBuild` means that a build has just ended. A sweep then starts again even if its goal is the same, because
+   * a cancelled build has left its entries in the entities that the sweep had already passed.
+   */
   maybeBegin(machine: MachineId, { hasRows = false, isRetry = false, followsBuild = false }): void {
     const { entities, tables } = this.#core;
     const records = entities.stores.get(machine);
