@@ -18,6 +18,10 @@ export default class TierReporter extends MinimalReporter {
       const durationMs = Math.round(test.diagnostic()?.duration ?? 0);
       return `${JSON.stringify({ id: `${file}#${at}`, project: project.name, name, state, durationMs })}\n`;
     });
+    // After a failed import or `beforeAll`, the tests are missing or only skipped.
+    const [error] = [module, ...children.allSuites()].flatMap((suite) => suite.errors());
+    if (error)
+      lines.push(`${JSON.stringify({ id: file, name: `${file}: ${error.message}`, state: 'failed' })}\n`);
     appendFileSync(process.env.DECORAFT_TEST_RESULTS, lines.join(''));
   }
 
