@@ -171,27 +171,25 @@ describe('a late message', () => {
     log.replica.restore(log.replica.snapshot());
     expect(sendAs(log, 'ada', 'sendRename', 60)).toEqual([undefined]);
     sendAs(log, 'bob', 'sendRename', 1);
-    expect(log.replica.messages.status).toEqual({ pending: 0, waiting: 0, failed: 101 });
+    expect(log.replica.messages.status).toEqual({ pending: 0, waiting: 0, failed: 121 });
     log.append({ kind: 'resolve-messages', action: 'discard', selection: { state: 'failed' } });
     sendAs(log, 'ada', 'sendRename', 1);
     expect(log.replica.messages.status.failed).toBe(1);
   });
 
-  it('is kept although other users have sent more late messages than the group keeps', () => {
+  it('fills the quota of its sender beyond its own room, and is never dropped', () => {
     const log = createLog();
     const { semantics } = log.replica;
-    const messages = { ...semantics.messages, late: { ...semantics.messages.late, max: 8 } };
+    const messages = { ...semantics.messages, maxLate: 8 };
     Object.defineProperty(log.replica, 'semantics', { value: { ...semantics, messages } });
-    sendAs(log, 'mallory', 'sendRename', 10);
-    for (const user of 'abcde') sendAs(log, user, 'sendRename', 1);
-    log.principal = undefined;
-    log.openSession();
-    log.call('clerks.sendRename', 'a');
-    const senders = log.replica.messages.list({ state: 'failed' }).records.map(({ principal }) => principal);
-    expect(senders.slice(3)).toEqual(['mallory', 'a', 'b', 'c', 'd', undefined]);
+    const accepted = messages.maxLate / 2 + QUOTAS.messages;
+    expect(sendAs(log, 'mallory', 'sendRename', accepted)).toEqual([undefined]);
+    expect(sendAs(log, 'mallory', 'sendRename', 1)).toEqual(['Overloaded']);
+    expect(sendAs(log, 'ada', 'sendRename', 1)).toEqual([undefined]);
+    expect(log.replica.messages.status).toEqual({ pending: 0, waiting: 0, failed: accepted + 1 });
   });
 
-  it('differs from a message whose command calls a missing entity, which is never dropped', () => {
+  it('differs from a message whose command calls a missing entity, which fills the quota at once', () => {
     expect(sendAs(createLog(), 'ada', 'sendPerform', 20)).toEqual([undefined, 'Overloaded']);
   });
 });

@@ -43,8 +43,8 @@ export const CREATION: readonly Mutation[] = [
     name: 'creation: late messages fill the quota of their sender',
     test: TEST,
     file: `${MACHINE}/replica/messages/messages.ts`,
-    find: 'isLate: isLate(failure)',
-    replace: 'isLate: false',
+    find: 'this.#fitsAsLate(letter.message, failure)',
+    replace: 'false',
   },
   {
     name: 'creation: one user fills the room for late messages',

@@ -19,9 +19,6 @@ import type { RaftNodeOptions } from './node-options.js';
 const FAILURES = {
   'message-failed': 'a message failed, and is kept as a dead letter',
   'timer-failed': "a timer's command failed, and is kept as a dead letter",
-  'message-dropped':
-    'a message for a missing entity was dropped; discard the dead letters with NotFound to make room',
-  'timer-dropped': 'a timer of a missing entity was dropped',
   'message-waits': 'a message waits',
   'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',

@@ -72,10 +72,10 @@ export const VERSION_1 = {
     /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
     reserveWithoutRollback: 2,
     /**
-     * The room for dead letters whose receiver did not exist, as `weighCall` counts them. Users share `max`, and all other
-     * callers have as much again. The other two limit the late letters of one command that one user, or no user, has caused.
+     * The room for dead letters whose receiver did not exist, as `weighCall` counts them. Users share it, and all other
+     * callers have as much again.
      */
-    late: { max: 20_000, maxPerUser: 100, maxWithoutUser: 5_000 },
+    maxLate: 20_000,
     /**
      * The total size of pending messages at which each kind of sender is refused, in multiples of the limit
      * `messageBytes`. All are above 1: clients can fill that limit, and their messages still need room to send more.

@@ -115,9 +115,9 @@ export interface EntityFailed {
   readonly message: string;
 }
 
-/** A message or timer has become a dead letter, has begun to wait, or was late and had no room. The leader logs it. */
+/** A message or timer has become a dead letter, or has begun to wait. The leader logs it. */
 export interface DeliveryFailed {
-  readonly kind: `${'message' | 'timer'}-${'failed' | 'waits' | 'dropped'}`;
+  readonly kind: `${'message' | 'timer'}-${'failed' | 'waits'}`;
   readonly index: number;
   /** See `MessageRecord`. */
   readonly id: number;

@@ -46,8 +46,8 @@ export class MessageState {
   readonly failed: Backlog = { count: 0, bytes: 0 };
   /** The part of {@link failed} that counts in the ledgers of users. */
   readonly failedOfUsers: Backlog = { count: 0, bytes: 0 };
-  /** The weight of the late letters, for each pair of a command and a user. */
-  readonly #late = new Ledger();
+  /** The weight of the late letters. */
+  #lateWeight = 0;
   /** The part of that weight that users have caused. */
   readonly #lateByUser = new Ledger();
 
@@ -66,16 +66,14 @@ export class MessageState {
     return state;
   }
 
-  hasRoomForLate(message: Message, { messages: { late }, quotas }: Semantics): boolean {
+  hasRoomForLate(message: Message, { messages: { maxLate }, quotas }: Semantics): boolean {
     const added = weighCall(message);
     const user = getUser(message.principal);
-    const ofSource = this.#late.get(getSource(message));
     const ofUsers = this.#lateByUser.total;
-    if (user === undefined)
-      return ofSource < late.maxWithoutUser && this.#late.total - ofUsers + added <= late.max;
+    if (user === undefined) return this.#lateWeight - ofUsers + added <= maxLate;
     const held = this.#lateByUser.get(user);
-    const shared = { limit: late.max, used: ofUsers };
-    return ofSource < late.maxPerUser && !quotas.findExcess({ user, name: 'messages', held, added, shared });
+    const shared = { limit: maxLate, used: ofUsers };
+    return !quotas.findExcess({ user, name: 'messages', held, added, shared });
   }
 
   addDeadLetter(letter: StoppedLetter): void {
@@ -125,7 +123,7 @@ export class MessageState {
   /** Unless it is late, a dead letter counts towards the quota of its user until an operator retries or discards it. */
   #tallyDeadLetter({ isLate, message }: Letter, change: 1 | -1): void {
     if (isLate) {
-      this.#late.add(getSource(message), change * weighCall(message));
+      this.#lateWeight += change * weighCall(message);
       countCall(this.#lateByUser, message, change);
       return;
     }
@@ -171,10 +169,6 @@ export class MessageState {
     assertUncorrupted(letter !== undefined, `an error belongs to the missing dead letter ${id}`);
     this.deadLetters.set(id, { ...letter, error });
   }
-}
-
-function getSource({ machine, operation, principal }: Message): string {
-  return `${machine} ${operation} ${getUser(principal) ?? ''}`;
 }
 
 function listLetters(mailboxes: readonly Mailbox[]): Letter[] {

@@ -24,7 +24,7 @@ export interface Letter {
   readonly message: Message;
   /** Set for a range, and if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
   readonly isAside?: boolean;
-  /** Set for a dead letter whose receiver did not exist. */
+  /** Set for a dead letter whose receiver did not exist, if it is in the room for late letters. */
   readonly isLate?: boolean;
 }
 

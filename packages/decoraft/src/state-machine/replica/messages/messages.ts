@@ -20,7 +20,7 @@
  *
  * A letter is **late** if its command needs an entity that does not exist. Any user can cause that for the messages of
  * others, by deleting an entity of its own. So these dead letters count towards no quota, and have a room of their own.
- * If that is full, a late letter is only logged: it must not wait, because its receiver may never exist again.
+ * If that is full, a late letter is like any other failed one.
  *
  * While an operator has **paused** its receiver, a letter gets no attempt, and keeps its place in its
  * mailbox.
@@ -564,7 +564,7 @@ export class Messages implements Delivery {
       else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
-    if (isLate(outcome)) return outcome;
+    if (this.#fitsAsLate(message, outcome)) return outcome;
     return hasRoom || fitsLater ? outcome : waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
   }
 
@@ -638,17 +638,21 @@ export class Messages implements Delivery {
       this.#waitFor(shortage.need, mailbox, error);
     } else if (failure.kind === 'transient') {
       this.#waitFor({ kind: 'release' }, mailbox, error);
-    } else if (isLate(failure) && !state.hasRoomForLate(letter.message, this.#core.semantics)) {
-      this.#report('dropped', letter, error);
-      state.mailboxes.shift(mailbox);
     } else {
+      const isLate = this.#fitsAsLate(letter.message, failure);
       // The dead letter gets a new, highest ID. An operator who has listed a range of IDs can then discard that
       // range, and never removes a letter that has failed in the meantime.
-      const dead = { id: ++state.lastId, message: letter.message, error, isLate: isLate(failure) };
+      const dead = { id: ++state.lastId, message: letter.message, error, isLate };
       this.#report('failed', dead, error);
       state.mailboxes.shift(mailbox);
       state.addDeadLetter(dead);
     }
+  }
+
+  #fitsAsLate(message: Message, failure: DeliveryFailure): boolean {
+    // The error of a nested call is a copy, which has no such class. So the receiver itself is missing.
+    const isLate = failure.kind === 'failed' && failure.thrown instanceof EntityMissing;
+    return isLate && this.state.hasRoomForLate(message, this.#core.semantics);
   }
 
   /** The first round of a shared, recurring timer must not wait for the quota of the user who has started it. */
@@ -777,7 +781,7 @@ export class Messages implements Delivery {
   }
 
   /** Reports to the node, for its log and metrics, that a letter has begun to wait or has failed. */
-  #report(outcome: 'failed' | 'waits' | 'dropped', { id, message }: Letter, error: MessageError): void {
+  #report(outcome: 'failed' | 'waits', { id, message }: Letter, error: MessageError): void {
     const { effects, visibleIndex: index } = this.#core;
     const { key, principal, sender } = message;
     const kind = `${getKind(message)}-${outcome}` as const;
@@ -814,11 +818,6 @@ export class Messages implements Delivery {
     const name = known ? getFirstName(known) : `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
-}
-
-/** Whether the receiver itself is missing. The error of a nested call is a copy, which has no such class. */
-function isLate(failure: DeliveryFailure): boolean {
-  return failure.kind === 'failed' && failure.thrown instanceof EntityMissing;
 }
 
 /** Returns the failure that makes a letter wait. */
