@@ -78,6 +78,25 @@ export class Drive {
     for (const part of this.parts) part.append({ kind: 'resolve-messages', action, selection });
   }
 
+  erase(keys: readonly string[]): void {
+    const targets = { entities: keys.map((key) => ({ machine: FOLDERS, key })), shared: [], principals: [] };
+    for (const part of this.parts)
+      part.append({
+        kind: 'erase',
+        ...targets,
+        fingerprints: [],
+        timeMs: 0,
+        keepsParents: false,
+        replyGraceMs: 0,
+      });
+  }
+
+  /** Returns the messages of all parts as their snapshots store them. */
+  readSavedMessages(): string {
+    const chunks = this.parts.flatMap(({ replica }) => [...(replica.messages.state.save()?.chunks ?? [])]);
+    return Buffer.concat(chunks).toString();
+  }
+
   /** Appends one entry to each part, as its leader would, and delivers the messages between the parts. */
   round(): void {
     for (const part of this.parts) {

@@ -191,6 +191,41 @@ describe('a range', () => {
   });
 });
 
+describe('an erasure removes a key from the cursor', () => {
+  function eraseAtCursor(drive: Drive): void {
+    const [key] = /a\/\d+/.exec(drive.readSavedMessages())!;
+    drive.erase([key]);
+    expect(drive.readSavedMessages()).not.toContain(key);
+  }
+
+  it.each([
+    [{ startsWith: 'a/' }, 0],
+    [{ startsWith: 'a/' }, 1],
+    [{ index: 'byParent' }, 0],
+  ])('of the paused range %j after %i splits, which still reaches each entity once', (range, splits) => {
+    const drive = new Drive();
+    const keys = drive.fill('a', 100);
+    drive.call('sender', 'stampRange', [range]);
+    drive.round();
+    drive.root.append({ kind: 'pause', isPaused: true, machine: 'folders' });
+    if (splits > 0) drive.split();
+    eraseAtCursor(drive);
+    drive.root.append({ kind: 'pause', isPaused: false, machine: 'folders' });
+    drive.settle();
+    expect(drive.countStamps(keys)).toEqual({ '': 1, x: 99 });
+  });
+
+  it('of a failed range', () => {
+    const { drive, keys } = begin(400);
+    drive.restart(ReversedFolder);
+    drive.settle();
+    eraseAtCursor(drive);
+    drive.resolve('retry', { state: 'failed' });
+    drive.settle();
+    expect(drive.countStamps(keys)).toEqual({ '': 1, x: 399 });
+  });
+});
+
 describe('a cascade', { tags: 'slow' }, () => {
   it('deletes more children than one command may change, in testMachine', () => {
     const folders = testMachine(entities(Folder), { name: 'folders' });

@@ -128,4 +128,18 @@ export const RANGES: readonly Mutation[] = [
     find: 'this.#fitsCascade(principal, added)',
     replace: 'false',
   },
+  {
+    name: 'ranges: a cursor keeps an erased key',
+    test: 'test/state-machine/ranges/ranges.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/erasure/feature.ts',
+    find: 'this.#replica.messages.ranges.forgetDeletedKeys();',
+    replace: '',
+  },
+  {
+    name: 'ranges: an erasure restarts a range of keys',
+    test: 'test/state-machine/ranges/ranges.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/entities/entity-ranges.ts',
+    find: "return last?.position ?? '';",
+    replace: "return '';",
+  },
 ];

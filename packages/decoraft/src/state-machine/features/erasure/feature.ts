@@ -119,6 +119,7 @@ export class Erasures implements Feature {
     for (const address of erasure.entities) this.#eraseEntity(address, keepsParent);
     for (const address of erasure.shared) this.#leaveEntity(address, matcher);
     this.#eraseLetters(matcher);
+    this.#replica.messages.ranges.forgetDeletedKeys();
     for (const topic of named.all) named.removeEvents(topic, findEvents(this.#replica, matcher, topic));
     const results = keys.state.findResults(erasure.entities);
     if (machines.activations.of(KEYS_MACHINE)) keys.change((own) => own.erase(erasure.principals, results));

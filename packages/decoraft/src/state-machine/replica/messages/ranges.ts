@@ -15,12 +15,12 @@
  */
 import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { Call } from '../../../protocol/index.js';
-import type { EntityRange, Message, RangeMessage } from '../common/delivery.js';
+import { type EntityRange, isRange, type Message, type RangeMessage } from '../common/delivery.js';
 import type { RangeReader } from '../registry/instances.js';
 import type { Resources } from './capacity.js';
-import { weigh } from './message.js';
+import { type Letter, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
-import { formatCommand } from './selection.js';
+import { formatCommand, listMailboxes } from './selection.js';
 
 export interface RangeGroup extends Resources {
   readonly dispatcher: { resolve(kind: 'cmd', call: Call): { read(args: Uint8Array): unknown } };
@@ -132,6 +132,26 @@ export class Ranges {
     const id = index && this.#findReader(message)?.findIndexId(index.operation);
     if (!index || id === undefined) return message;
     return { ...message, range: { ...message.range, index: { ...index, id }, after: '' } };
+  }
+
+  /**
+   * A cursor has the key of an entity, and its key in the index. A stopped range could keep both long after that entity
+   * was deleted. This moves each cursor back to the nearest existing entity, so the same entities follow the cursor.
+   */
+  forgetDeletedKeys(): void {
+    if (!this.#core.features.ownership.isReady) return;
+    const { deadLetters, mailboxes } = this.#owner.state;
+    for (const letter of deadLetters.values()) deadLetters.set(letter.id, this.#moveCursorBack(letter));
+    for (const { letters } of listMailboxes(mailboxes, 'running'))
+      for (let entry = letters.firstEntry; entry; entry = entry.after)
+        entry.item = this.#moveCursorBack(entry.item);
+  }
+
+  #moveCursorBack<Item extends Letter>(letter: Item): Item {
+    const { message } = letter;
+    if (!isRange(message) || message.range.after === '') return letter;
+    const after = this.#findReader(message)?.findLastPosition(message.range) ?? '';
+    return { ...letter, message: { ...message, range: { ...message.range, after } } };
   }
 
   get #isCrowded(): boolean {

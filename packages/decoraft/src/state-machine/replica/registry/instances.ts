@@ -25,6 +25,8 @@ export interface RangeReader {
   findIndexId(operation: number): string | undefined;
   /** Returns the entities after the cursor. Returns fewer than `limit` only at the end of the range. */
   list(range: EntityRange, limit: number): readonly { readonly key: string; readonly position: RowKey }[];
+  /** Returns the position of the last entity that this group has at or before the cursor; empty if there is none. */
+  findLastPosition(range: EntityRange): RowKey;
   /** Marks a listed entity, and removes its marks of finished ranges. Returns false if the range must skip it. */
   reach(key: string, range: EntityRange, isUnfinished: (range: number) => boolean): boolean;
   /** Whether an entity that was reached still exists, and is still in the range. */

@@ -1,5 +1,11 @@
 /** Finds and marks the entities that `sendEach` selects. For an overview, see `replica/messages/ranges.ts`. */
-import { checkSelection, DecoraftError, KEY_FILTERS, type RowKey } from '../../../base/index.js';
+import {
+  checkSelection,
+  DecoraftError,
+  KEY_FILTERS,
+  type RowKey,
+  type RowRange,
+} from '../../../base/index.js';
 import {
   checkArguments,
   checkEntityKey,
@@ -21,6 +27,8 @@ type Bounds = Pick<EntityRange, 'from' | 'index' | 'partition' | 'to'>;
 
 /** Sorts after each text in UTF-8, and after each key of an index. */
 const END = '\xff';
+
+const MAX_PAGE_ROWS = 1_024;
 
 const OPTIONS = { filters: ['index', ...KEY_FILTERS], others: [] };
 
@@ -89,11 +97,29 @@ export class EntityRanges implements RangeReader {
   }
 
   list({ after, from, index, to }: EntityRange, limit: number): ReturnType<RangeReader['list']> {
+    return this.#listBetween(index, { from: after === '' ? from : `${after}\0`, to }, limit);
+  }
+
+  findLastPosition({ after, from, index }: EntityRange): RowKey {
+    // An index that is no longer active may still have the entries of deleted entities.
+    if (index && this.findIndexId(index.operation) !== index.id) return '';
+    const { ownership } = this.#core.features;
+    let to = `${after}\0`;
+    // The pages grow, because a split may have moved many entities that are still stored.
+    for (let limit = 1; ; limit = Math.min(2 * limit, MAX_PAGE_ROWS)) {
+      const page = this.#listBetween(index, { from, to, isReversed: true }, limit);
+      const last = page.find(({ key }) => ownership.holds(this.#store.machine.id, key));
+      if (last || page.length < limit) return last?.position ?? '';
+      to = page.at(-1)!.position;
+    }
+  }
+
+  #listBetween(index: Bounds['index'], positions: RowRange, limit: number): ReturnType<RangeReader['list']> {
     const { features, rows } = this.#core;
     if (!features.ownership.holdsAnyKey) return [];
     const base = index ? ENTRY + index.id : RECORD;
-    const rest = { from: base + (after === '' ? from : `${after}\0`), to: base + to, isKeysOnly: true };
-    const found = rows.forMachine(this.#store.machine.id).list(rest, limit);
+    const range = { ...positions, from: base + positions.from, to: base + positions.to, isKeysOnly: true };
+    const found = rows.forMachine(this.#store.machine.id).list(range, limit);
     return found.map(([row]) => {
       const position = row.slice(base.length);
       const keyStart = index ? decodeKey(position, 0)[1] : 0;
