@@ -37,7 +37,7 @@ it('the command line sends a command to a range in all parts, reports its failur
   expect(await decoraft('each folders.stamp x')).toContain('or pass --all');
   expect(await decoraft('each folders.stamp x --prefix 7')).toContain('a prefix needs an index');
   expect(await decoraft('each folders.stamp x --index byParent --prefix "7" --min ["7",10]')).toContain(
-    'without failures. (0)',
+    'The range has reached 90 entities, and has ended without failures. (0)',
   );
   await folders[0]!.setLocked(true);
   expect(await decoraft('each folders.stamp y --all')).toMatch(/has 1 failed and 0 waiting .* \(1\)/);
@@ -56,4 +56,9 @@ it('the command line sends a command to a range in all parts, reports its failur
   expect(await decoraft('messages --running --discard --command folders.remove')).toContain(
     'Discarded 2 running ranges',
   );
+
+  const cancelled = decoraft('each folders.remove --all');
+  await expect.poll(() => decoraft('messages --running')).toMatch(/(0 reached.*){2}/s);
+  await decoraft('messages --running --discard --command folders.remove');
+  expect(await cancelled).toContain('cancelled after it had reached 0 entities. Their changes stay. (1)');
 });

@@ -1,5 +1,5 @@
 import type { LoggedPrincipal } from 'decoraft/internal/base';
-import { machineId, type MessageSelection } from 'decoraft/internal/protocol';
+import { machineId, type MessageSelection, operationId, OPERATOR_MACHINE } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
@@ -48,6 +48,15 @@ export class Drive {
     const part = this.#findHolder(key);
     const calls = [createCall(method, [key, ...args], FOLDERS)];
     part.append({ kind: 'command', origin: part.getOrigin(session), calls }, user);
+  }
+
+  /** Sends a range as `decoraft each` does, and returns its chain. */
+  stampAsOperator(): number {
+    const { root } = this;
+    const args = ['folders', operationId('stamp'), ['x'], { index: 'byParent' }];
+    const calls = [createCall('each', args, OPERATOR_MACHINE)];
+    root.append({ kind: 'command', origin: root.getOrigin(root.open()), calls });
+    return root.replica.messages.state.lastChain;
   }
 
   /** Adds children with rising keys and ranks, and returns their keys. */

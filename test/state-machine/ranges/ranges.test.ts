@@ -174,6 +174,21 @@ describe('a range', () => {
     expect(drive.countStamps(keys)).toEqual({ xx: 400 });
   });
 
+  it('of an operator leaves its result in snapshots, until 100 more have ended', () => {
+    const drive = new Drive();
+    drive.fill('a', 3);
+    const findProgress = (chain: number) => drive.root.replica.messages.ranges.findProgress(chain);
+    const finished = drive.stampAsOperator();
+    drive.settle();
+    const cancelled = drive.stampAsOperator();
+    drive.resolve('discard', { state: 'running' });
+    drive.restart(FirstFolder);
+    expect(findProgress(finished)).toEqual({ state: 'finished', reached: 3 });
+    for (let left = 99; left > 0; left--) drive.stampAsOperator();
+    drive.settle();
+    expect([finished, cancelled].map(findProgress)).toEqual([undefined, { state: 'cancelled', reached: 0 }]);
+  });
+
   it('takes the same steps after each restore from a snapshot', { tags: 'slow' }, () => {
     const drives = [new Drive(), new Drive()] as const;
     for (const drive of drives) {

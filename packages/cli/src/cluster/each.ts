@@ -1,25 +1,33 @@
 import { Option } from 'commander';
-import type { Cluster } from 'decoraft/client';
-import { escapeControls } from 'decoraft/internal/base';
+import { type Cluster, DecoraftError } from 'decoraft/client';
+import { escapeControls, sleep, systemClock } from 'decoraft/internal/base';
 import {
   isIndex,
   parseEnteredValue,
+  type RangeProgress,
   type RangeSelection,
   takesEntityKey,
   toEachCall,
+  toJson,
 } from 'decoraft/internal/protocol';
-import type { MessageList, MessageSelection } from 'decoraft/internal/server';
+import type { MessageSelection } from 'decoraft/internal/server';
+import type { ClusterAdmin } from 'decoraft/server';
 import { EXIT, type ExitCode, UsageError } from '../command.js';
-import { formatNumber } from '../output.js';
+import { formatCount, formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 import { listGroups, useAdmin } from './groups.js';
 import { type Choice, readChoices, selectChoice, toCall } from './machines.js';
 
 const FILTERS = ['prefix', 'startsWith', 'min', 'max'];
 const POLL_MS = 500;
+/** If a range ends differently in the parts of a group, the first of these states is its result. */
+const ENDS = ['cancelled', 'failed', 'finished'] as const;
 
 interface StartedRange {
   readonly command: string;
+  /** Identifies the range in all parts of the group. */
+  readonly chain: number;
+  /** The selection as JSON, as `decoraft messages` shows it. */
   readonly range: string;
   /** The number of dead letters that earlier calls of the command have left. */
   readonly failedBefore: number;
@@ -29,7 +37,8 @@ export const eachCommand = defineClusterCommand({
   description:
     'Sends a command, which may be internal, to each entity in a range of keys or of an index, and shows the progress. ' +
     'The cluster does the work, so it continues after Ctrl+C: cancel it with `decoraft messages --running --discard ' +
-    '--command NAME`. Needs the role decoraft:admin. Exits with 1 if the command has new failures or waiting messages at the end.',
+    '--command NAME`. Needs the role decoraft:admin. Exits with 1 if the range is cancelled, or if the command has ' +
+    'new failures or waiting messages at the end.',
   nextSteps: {
     InvalidArgument: 'Try `decoraft each --help`.',
     Indeterminate: 'The work may have begun. Check with `decoraft messages` before you repeat it.',
@@ -45,8 +54,8 @@ export const eachCommand = defineClusterCommand({
         'Only keys of the index that begin with this part, or this JSON array of parts.',
       )
       .option('--starts-with <text>', 'Only keys that start with this text.')
-      .option('--min <key>', 'The lowest key. It repeats the parts of --prefix.')
-      .option('--max <key>', 'The highest key, likewise.')
+      .option('--min <key>', 'The lowest key. With --prefix, it must begin with those parts.')
+      .option('--max <key>', 'The highest key. With --prefix, it must begin with those parts.')
       .option('--no-wait', 'Exit as soon as the cluster has accepted the work.'),
   run(invocation) {
     const { options, positionals, report, timeoutMs } = invocation;
@@ -63,11 +72,12 @@ export const eachCommand = defineClusterCommand({
       const withoutKey = { ...operation, parameters: operation.parameters.slice(1) };
       const call = toCall({ ...choice, operation: withoutKey }, texts);
       const group = cluster.group(machine.group);
-      const sent = toEachCall(call, parseRange(options, choice, choices));
+      const selection = parseRange(options, choice, choices);
+      const range = toJson(selection);
       const inGroup = { ...invocation, group: machine.group };
       const failedBefore = await countMessages(inGroup, { state: 'failed', command: name });
-      const range = String(await group.command(sent, { timeoutMs }));
-      if (options['wait']) return follow(inGroup, group, { command: name, range, failedBefore });
+      const chain = Number(await group.command(toEachCall(call, selection), { timeoutMs }));
+      if (options['wait']) return follow(inGroup, group, { chain, command: name, range, failedBefore });
       return report({ range }, ['Started. `decoraft messages --running` shows the progress.']);
     });
   },
@@ -102,55 +112,82 @@ function parseRange(
   return { index, ...Object.fromEntries(filters) };
 }
 
-/** Prints the progress until no part of the group has the range, and then reports the messages that are left. */
+/** Waits for the end of the range, and reports its result. */
 async function follow(
   invocation: Invocation,
   cluster: Cluster,
-  { command, failedBefore, range }: StartedRange,
+  { chain, command, failedBefore, range }: StartedRange,
 ): Promise<ExitCode> {
-  const { report, terminal } = invocation;
-  const reachedByPart = new Map<string, number>();
-  let shown = '';
-  // A split may hand the range to a new part during one poll. The second poll finds it there.
-  for (let emptyPolls = 0; emptyPolls < 2;) {
-    await cluster.waitForMessages();
-    const lists = await listInParts(invocation, { state: 'running', command, key: range });
-    const running = lists.flatMap(({ part, records }) => (records[0] ? { ...records[0], part } : []));
-    emptyPolls = running.length === 0 ? emptyPolls + 1 : 0;
-    if (running.length === 0) continue;
-    for (const { part, reached = 0 } of running) reachedByPart.set(part, reached);
-    const reason = running.find(({ error }) => error)?.error?.message;
-    const line = `Entities reached so far: ${formatNumber(sum([...reachedByPart.values()]))}${reason ? `; waiting: ${reason}` : ''}`;
-    if (line !== shown) terminal.printError(escapeControls(line));
-    shown = line;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
+  const parts = await waitForEnd(invocation, cluster, chain);
+  const state = ENDS.find((end) => parts.some((part) => part.state === end));
+  if (state === undefined)
+    throw new DecoraftError(
+      'Indeterminate',
+      `the cluster no longer has the result of ${command} for ${range}`,
+    );
+  const reached = countReached(parts);
   const failed = Math.max(0, (await countMessages(invocation, { state: 'failed', command })) - failedBefore);
   const waiting = await countMessages(invocation, { state: 'waiting', command });
-  const isClean = failed + waiting === 0;
-  const rest = `${formatNumber(failed)} failed and ${formatNumber(waiting)} waiting message(s)`;
-  report({ range, failed, waiting }, [
-    isClean
-      ? 'The range has ended without failures.'
-      : `${command} has ${rest}; run \`decoraft messages --command ${command}\`.`,
-  ]);
+  const isClean = state === 'finished' && failed + waiting === 0;
+
+  const total = formatCount(reached, 'entity', 'entities');
+  const summaries = {
+    cancelled: `The range was cancelled after it had reached ${total}. Their changes stay.`,
+    failed: `The range has failed after it had reached ${total}: ${findReason(parts)}`,
+    finished: `The range has reached ${total}, and has ended${isClean ? ' without failures' : ''}.`,
+  };
+  const lines = [escapeControls(summaries[state])];
+  if (failed + waiting > 0) {
+    const rest = `${formatNumber(failed)} failed and ${formatNumber(waiting)} waiting message(s)`;
+    lines.push(`${command} has ${rest}; run \`decoraft messages --command ${command}\`.`);
+  }
+  invocation.report({ range, state, reached, failed, waiting }, lines);
   return isClean ? EXIT.done : EXIT.failed;
 }
 
-async function countMessages(invocation: Invocation, selection: MessageSelection): Promise<number> {
-  return sum((await listInParts(invocation, selection)).map(({ count }) => count));
+/** Prints the progress until no part of the group runs the range. Returns its last state in each part. */
+async function waitForEnd(
+  invocation: Invocation,
+  cluster: Cluster,
+  chain: number,
+): Promise<readonly RangeProgress[]> {
+  let shown = '';
+  let wasRunning = true;
+  for (;;) {
+    await cluster.waitForMessages();
+    const found = await readParts(invocation, (admin) => admin.findRange(chain));
+    const parts = found.filter((part) => part !== undefined);
+    const running = parts.filter(({ state }) => state === 'running');
+    const isRunning = running.length > 0;
+    // A split may hand the range to a new part during one poll. The next poll finds it there.
+    if (!isRunning && !wasRunning) return parts;
+    wasRunning = isRunning;
+    if (!isRunning) continue;
+    const progress = `Entities reached so far: ${formatNumber(countReached(parts))}`;
+    const reason = findReason(running);
+    const line = reason === undefined ? progress : `${progress}; waiting: ${reason}`;
+    if (line !== shown) invocation.terminal.printError(escapeControls(line));
+    shown = line;
+    await sleep(systemClock, POLL_MS);
+  }
 }
 
-async function listInParts(
+const countReached = (parts: readonly RangeProgress[]): number => sum(parts.map(({ reached }) => reached));
+
+const findReason = (parts: readonly RangeProgress[]): string | undefined =>
+  parts.find(({ error }) => error)?.error?.message;
+
+async function countMessages(invocation: Invocation, selection: MessageSelection): Promise<number> {
+  const lists = await readParts(invocation, (admin) => admin.listMessages(selection));
+  return sum(lists.map(({ count }) => count));
+}
+
+async function readParts<Result>(
   invocation: Invocation,
-  selection: MessageSelection,
-): Promise<readonly (MessageList & { readonly part: string })[]> {
+  read: (admin: ClusterAdmin) => Promise<Result>,
+): Promise<readonly Result[]> {
   const parts = await listGroups(invocation);
-  return Promise.all(
-    parts.map((part) =>
-      useAdmin(invocation, part, async (admin) => ({ part, ...(await admin.listMessages(selection)) })),
-    ),
-  );
+  return Promise.all(parts.map((part) => useAdmin(invocation, part, read)));
 }
 
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0);

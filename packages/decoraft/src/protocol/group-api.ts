@@ -163,6 +163,8 @@ export const GROUP_METHOD = {
   pause: 'pause',
   /** Unary, to the leader: takes a `MessageSelection`, and returns a `MessageList`. */
   listMessages: 'list-messages',
+  /** Unary, to the leader: takes the result of `SEND_EACH` as a `u53`. Returns a `RangeProgress` or `undefined`. */
+  findRange: 'find-range',
   /** Unary, to the leader: a `resolve-messages` proposal. Returns its result. */
   resolveMessages: 'resolve-messages',
   /**

@@ -306,6 +306,7 @@ export {
   type MessageSelection,
   type StableError,
   readMessageSelection,
+  type RangeProgress,
   type RangeSelection,
   type ResolveMessagesProposal,
   writeMessageSelection,

@@ -81,6 +81,16 @@ export interface MessageList {
   readonly records: readonly MessageRecord[];
 }
 
+/** The state of a range of `decoraft each` in one part of a group. */
+export interface RangeProgress {
+  /** A `failed` range is a dead letter. A `finished` range has sent all its messages, which may still fail. */
+  readonly state: 'running' | 'failed' | 'finished' | 'cancelled';
+  /** See {@link MessageRecord.reached}. */
+  readonly reached: number;
+  /** The reason why the range waits or has failed. */
+  readonly error?: MessageError | undefined;
+}
+
 /** Proposed by the leader for an operator. Its result is the number of selected messages. */
 export interface ResolveMessagesProposal {
   readonly kind: 'resolve-messages';

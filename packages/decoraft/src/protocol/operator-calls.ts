@@ -40,7 +40,7 @@ export const CALL_INTERNAL = /* @__PURE__ */ declare('call', {
   args: { kind: 'array', element: { kind: 'unknown' } },
 });
 
-/** Sends a command to each entity in a range. Returns the `MessageRecord.key` of that range. Part of the log's format. */
+/** Sends a command to each entity in a range. Returns the ID of its chain of messages. Part of the log's format. */
 export const SEND_EACH = /* @__PURE__ */ declare('each', {
   machine: { kind: 'string' },
   operation: { kind: 'number' },

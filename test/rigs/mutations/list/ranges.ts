@@ -142,4 +142,11 @@ export const RANGES: readonly Mutation[] = [
     find: "return last?.position ?? '';",
     replace: "return '';",
   },
+  {
+    name: 'ranges: `decoraft each` succeeds after a cancellation',
+    test: 'test/state-machine/ranges/command-line.process.test.ts',
+    file: 'packages/cli/src/cluster/each.ts',
+    find: "state === 'finished' && ",
+    replace: '',
+  },
 ];

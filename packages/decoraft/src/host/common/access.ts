@@ -44,6 +44,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   holdCommands: ADMIN,
   pause: ADMIN,
   listMessages: ADMIN,
+  findRange: ADMIN,
   resolveMessages: ADMIN,
   listFaults: ADMIN,
   decideCall: ADMIN,

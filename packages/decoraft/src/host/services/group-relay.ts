@@ -92,6 +92,7 @@ export class GroupRelay {
         GROUP_METHOD.holdCommands,
         GROUP_METHOD.pause,
         GROUP_METHOD.listMessages,
+        GROUP_METHOD.findRange,
         GROUP_METHOD.resolveMessages,
         GROUP_METHOD.decideCall,
         GROUP_METHOD.acceptState,

@@ -11,6 +11,12 @@ export function listMessageMethods(host: GroupHost): readonly Method[] {
     return encodeValue(node.replica.messages.list(readMessageSelection(new ByteReader(payload))));
   }
 
+  async function findRange(payload: Uint8Array): Promise<Uint8Array> {
+    const node = getLeaderNode(host);
+    await node.snapshots.whenRestored();
+    return encodeValue(node.replica.messages.ranges.findProgress(new ByteReader(payload).u53()));
+  }
+
   async function resolve(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const proposal = decodeProposal(payload);
     if (proposal.kind !== 'resolve-messages')
@@ -35,6 +41,7 @@ export function listMessageMethods(host: GroupHost): readonly Method[] {
 
   return [
     { kind: 'unary', name: GROUP_METHOD.listMessages, handle: list },
+    { kind: 'unary', name: GROUP_METHOD.findRange, handle: findRange },
     { kind: 'unary', name: GROUP_METHOD.resolveMessages, handle: resolve },
   ];
 }

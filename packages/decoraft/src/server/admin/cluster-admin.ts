@@ -26,6 +26,7 @@ import {
   type MachineRemovalRequest,
   type MessageList,
   type MessageSelection,
+  type RangeProgress,
   type ReportedCall,
   type RollbackRequest,
   type RollbackStep,
@@ -271,6 +272,16 @@ export class ClusterAdmin {
   async listMessages(selection: MessageSelection): Promise<MessageList> {
     const payload = writeMessageSelection(new ByteWriter(), selection).finish();
     return decodeValue(await this.#callLeader(GROUP_METHOD.listMessages, payload)) as MessageList;
+  }
+
+  /**
+   * Returns the state of a range of `decoraft each`, or `undefined` if this part of the group has no record of it.
+   *
+   * @internal
+   */
+  async findRange(chain: number): Promise<RangeProgress | undefined> {
+    const payload = new ByteWriter().u53(chain).finish();
+    return decodeValue(await this.#callLeader(GROUP_METHOD.findRange, payload)) as RangeProgress | undefined;
   }
 
   /**

@@ -150,7 +150,7 @@ export class OperatorCalls implements Feature {
   #sendEach(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const { codec, effects, messages, visibleIndex: index } = this.#core;
     return runIntervention(this.#core, call, { session, principal }, () => {
-      const { description, message, where } = this.#resolveRange(call);
+      const { message, where } = this.#resolveRange(call);
       const sender = { machine: OPERATOR_MACHINE, key: undefined };
       const shortage = messages.findShortage(
         message,
@@ -164,7 +164,7 @@ export class OperatorCalls implements Feature {
       effects.addEffects([
         { kind: 'operator-acted', index, action, key: undefined, operator: principal?.id },
       ]);
-      return codec.encode(description);
+      return codec.encode(messages.state.lastChain);
     });
   }
 
@@ -187,7 +187,7 @@ export class OperatorCalls implements Feature {
       );
     const checked = codec.encode(bound.read(given.args));
     const message = { ...given, args: checked, key: undefined, range: keys.ranges.create(selection) };
-    return { description, message, where: bound.where };
+    return { message, where: bound.where };
   }
 
   #edit(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {

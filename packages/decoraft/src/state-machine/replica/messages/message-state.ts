@@ -3,7 +3,7 @@
  * chunk begins with its {@link CHUNK} kind, and then lists letters, their needs or their errors, after their IDs.
  */
 import { ByteReader, ByteWriter, type ErrorCode, getUser, Ledger } from '../../../base/index.js';
-import type { MessageError } from '../../../protocol/index.js';
+import type { MessageError, RangeProgress } from '../../../protocol/index.js';
 import { PIECE_BYTES } from '../../fields/state-source.js';
 import type { Need } from '../common/shortage.js';
 import { assertUncorrupted, type SectionData } from '../common/sections.js';
@@ -35,6 +35,8 @@ export class MessageState {
   lastChain = 0;
   /** The highest number that a range has received. The child of a split continues the numbers of its parent. */
   lastRange = 0;
+  /** The latest ranges of operators that have finished or were cancelled, by their chains, the oldest first. */
+  readonly endedRanges = new Map<number, RangeProgress>();
   /** The number of waiting mailboxes that have been checked in vain since the group last changed. */
   checkedCount = 0;
   /** The log time at which the waiting mailboxes are checked again, even if the group has not changed. */
@@ -60,6 +62,11 @@ export class MessageState {
     state.lastRange = reader.u53();
     state.checkedCount = reader.u53();
     state.recheckMs = reader.f64();
+    for (let left = reader.u32(); left > 0; left--) {
+      const chain = reader.u53();
+      const reached = reader.u53();
+      state.endedRanges.set(chain, { state: reader.u8() === 1 ? 'cancelled' : 'finished', reached });
+    }
     reader.end();
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
@@ -111,7 +118,13 @@ export class MessageState {
       .u53(this.lastChain)
       .u53(this.lastRange)
       .u53(this.checkedCount)
-      .f64(this.recheckMs);
+      .f64(this.recheckMs)
+      .u32(this.endedRanges.size);
+    for (const [chain, { reached, state }] of this.endedRanges)
+      head
+        .u53(chain)
+        .u53(reached)
+        .u8(state === 'cancelled' ? 1 : 0);
     return {
       head: head.finish(),
       chunks: writeLetters(),

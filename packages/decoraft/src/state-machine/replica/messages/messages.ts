@@ -725,6 +725,7 @@ export class Messages implements Delivery {
     const letters = this.#removeSelected(selection);
     for (const { message } of letters) {
       this.#reportIntervention(message, action === 'retry' ? 'retried' : 'discarded');
+      if (action === 'discard') this.ranges.recordEnd(message, 'cancelled');
       // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
       // reused its ID.
       if (action === 'retry')
@@ -741,7 +742,10 @@ export class Messages implements Delivery {
     for (const letter of dead) this.state.removeDeadLetter(letter);
     const pending = mailboxes.extract(mailboxes.listAll(), isSelected);
     const removed = [...dead, ...pending];
-    for (const { message } of removed) this.#reportIntervention(message, 'removed');
+    for (const { message } of removed) {
+      this.#reportIntervention(message, 'removed');
+      this.ranges.recordEnd(message, 'cancelled');
+    }
     return removed;
   }
 

@@ -14,13 +14,13 @@
  * Each part of a split group runs its own copy of a range. `range-queue.ts` decides which range takes the next step.
  */
 import { assertInvariant, DecoraftError } from '../../../base/index.js';
-import type { Call } from '../../../protocol/index.js';
+import { type Call, OPERATOR_NAME, type RangeProgress } from '../../../protocol/index.js';
 import { type EntityRange, isRange, type Message, type RangeMessage } from '../common/delivery.js';
 import type { RangeReader } from '../registry/instances.js';
 import type { Resources } from './capacity.js';
 import { type Letter, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
-import { formatCommand, listMailboxes } from './selection.js';
+import { formatCommand, listMailboxes, listPending } from './selection.js';
 
 export interface RangeGroup extends Resources {
   readonly dispatcher: { resolve(kind: 'cmd', call: Call): { read(args: Uint8Array): unknown } };
@@ -34,6 +34,9 @@ interface Step {
   /** The work of the step and its messages: see `roundBudget`. */
   readonly cost: number;
 }
+
+const isOperatorRange = (message: Message): message is RangeMessage =>
+  isRange(message) && message.sender === OPERATOR_NAME;
 
 export class Ranges {
   readonly #core: RangeGroup;
@@ -116,7 +119,31 @@ export class Ranges {
     // No entity can move during a pass that has only one step.
     const needsPass = range.index !== undefined && range.after !== '' && sent > range.sentBeforePass;
     const rest = needsPass ? { ...range, after: '', sent, sentBeforePass: sent } : undefined;
+    if (!rest) this.recordEnd({ ...message, range: { ...range, sent } }, 'finished');
     return { messages, cost, rest };
+  }
+
+  /** Keeps the result of an operator's range for {@link findProgress}. Ignores any other message. */
+  recordEnd(message: Message, state: 'finished' | 'cancelled'): void {
+    if (!isOperatorRange(message)) return;
+    const { endedRanges } = this.#owner.state;
+    endedRanges.set(message.chain, { state, reached: message.range.sent });
+    const surplus = [...endedRanges.keys()].slice(0, -this.#core.semantics.ranges.maxEnded);
+    for (const chain of surplus) endedRanges.delete(chain);
+  }
+
+  /** Finds an operator's range by its chain, which is the same in all parts of a split group. */
+  findProgress(chain: number): RangeProgress | undefined {
+    const stored = this.#owner.state;
+    const letters = {
+      running: listPending(stored, { state: 'running' }),
+      failed: stored.deadLetters.values(),
+    };
+    for (const state of ['running', 'failed'] as const)
+      for (const { error, message } of letters[state])
+        if (message.chain === chain && isOperatorRange(message))
+          return { state, reached: message.range.sent, error };
+    return stored.endedRanges.get(chain);
   }
 
   /** Whether a range has sent this message, and its entity has since been destroyed, or has left the range. */

@@ -88,7 +88,10 @@ function keepLowestIds(letters: readonly StoppedLetter[]): StoppedLetter[] {
 }
 
 /** Yields the letters in a state. Each has the error that stops the first letter of its mailbox. */
-function* listPending({ mailboxes }: MessageState, { state }: MessageSelection): Iterable<StoppedLetter> {
+export function* listPending(
+  { mailboxes }: MessageState,
+  { state }: MessageSelection,
+): Iterable<StoppedLetter> {
   for (const { letters, place, reason } of listMailboxes(mailboxes, state)) {
     const error = place?.kind === 'ranges' ? undefined : reason;
     for (let entry = letters.firstEntry; entry; entry = entry.after)
