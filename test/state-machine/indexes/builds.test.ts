@@ -1,6 +1,7 @@
 import { table } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import {
+  describeStaged,
   type Fingerprint,
   mergePages,
   type PartPage,
@@ -99,6 +100,20 @@ describe('a release with a new index', () => {
     log.call('clear', 'late');
     log.sweep();
     expect(log.call('add', 'third', 2)).toContain('already taken');
+  });
+
+  it.each([
+    ['keys', (at: number) => at, 21, 'There are more than these 20.'],
+    ['holders of one key', () => 1, 20, '" and more have the same key'],
+  ])('says if its duplicates have more than 20 %s', (_what, getScore, count, notice) => {
+    const log = new ScoreLog(Unique, Ranked, 21);
+    for (let at = 1; at <= count; at++) log.call('add', `twin${at}`, getScore(at));
+    log.deploy(Unique);
+    log.sweep();
+    expect(describeStaged(log.application).join()).toContain(notice);
+    log.call('clear', 'twin1');
+    log.sweep();
+    expect(describeStaged(log.application).join()).not.toContain('more');
   });
 
   it('waits for entities whose new code throws, and refuses none of their commands', () => {

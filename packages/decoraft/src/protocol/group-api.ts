@@ -472,6 +472,8 @@ export interface IndexBuild {
   readonly pending: number;
   /** Names the first 20 duplicates, and entities or rows for which the new code throws. Each prevents the switch. */
   readonly problems: readonly string[];
+  /** Set if the index has further problems, which appear when the listed ones are corrected. */
+  readonly hasMoreProblems?: true;
 }
 
 /** The release that a group runs of one project or package. */

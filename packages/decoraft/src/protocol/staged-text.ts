@@ -11,10 +11,12 @@ export function describeStaged(running: ApplicationRelease): readonly string[] {
   const { application, release, staged } = running;
   if (!staged) return [];
   const lines = [`${application} switches to release ${staged.release} when its indexes are ready:`];
-  for (const { name, pending, problems } of staged.indexes) {
+  for (const { hasMoreProblems, name, pending, problems } of staged.indexes) {
     const result = problems.length > 0 ? 'blocked' : 'ready';
     const progress = pending > 0 ? `building, ${pending.toLocaleString('en')} instance(s) left` : result;
     lines.push(`  ${name}: ${progress}`, ...problems.map((problem) => `    ${problem}`));
+    if (hasMoreProblems)
+      lines.push(`    There are more than these ${problems.length}. Correct them to see the next ones.`);
   }
   for (const part of staged.waitsFor) lines.push(`  Waits for another part: decoraft status --group ${part}`);
   if (isBlocked(running))

@@ -165,12 +165,17 @@ export class IndexBuilds {
     const byPlace = new Map<string, readonly string[]>();
     // The index of a table may have problems both in stored rows and in initial rows.
     const add = ({ place }: Index, problems: readonly string[]) =>
-      byPlace.set(place, [...(byPlace.get(place) ?? []), ...problems].slice(0, limit));
+      byPlace.set(place, [...(byPlace.get(place) ?? []), ...problems]);
     for (const index of this.#listEntityIndexes(machine))
-      add(index, describeEntityProblems(store, index, limit));
+      add(index, describeEntityProblems(store, index, limit + 1));
     for (const index of this.#listTableIndexes(machine))
-      add(index, describeTableProblems(store, index, limit));
-    return Array.from(byPlace, ([name, problems]) => ({ name, pending, problems }));
+      add(index, describeTableProblems(store, index, limit + 1));
+    return Array.from(byPlace, ([name, problems]) => ({
+      name,
+      pending,
+      problems: problems.slice(0, limit),
+      ...(problems.length > limit && { hasMoreProblems: true }),
+    }));
   }
 
   #listTableIndexes(machine: MachineId): readonly Index[] {

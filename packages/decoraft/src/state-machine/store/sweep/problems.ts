@@ -36,9 +36,17 @@ function describeProblems(
   limit: number,
   format: (holder: RowKey) => string,
 ): readonly string[] {
+  // A key with `limit` holders may have further ones, so "and more" replaces the last holder.
+  const formatAll = (holders: readonly RowKey[]): string => {
+    const names = holders
+      .slice(0, limit - 1)
+      .map(format)
+      .join(', ');
+    return holders.length < limit ? names : `${names} and more`;
+  };
   const duplicates = rows
     .listDuplicates(id, limit)
-    .map((holders) => `${holders.map(format).join(', ')} have the same key`);
+    .map((holders) => `${formatAll(holders)} have the same key`);
   const failed = rows.listFailed(id, limit).flatMap((holder) => {
     const initialDuplicates = decodeText(rows.readFailure(id, holder));
     if (initialDuplicates === '') return `the new code throws for ${format(holder)}`;
