@@ -56,6 +56,7 @@ function createPrefixSchema(entries: readonly TypeModel[], schemas: Schemas): Sc
   return toUnion([...new Map(prefixes.map((prefix) => [describeSchema(prefix), prefix])).values()]);
 }
 
+/** Returns the schema of the arrays with which a key may begin. */
 function withOptionalParts(key: Schema): Schema {
   if (key.kind === 'array') return key;
   if (key.kind !== 'tuple') return { kind: 'tuple', elements: [{ schema: key, optional: true }] };
@@ -95,6 +96,7 @@ function listParts(key: TypeModel): readonly TypeModel[] {
   return [key.kind === 'array' ? key.element : key];
 }
 
+/** Returns each type that any part of a key may have. */
 function listPartOptions(key: TypeModel, definitions: Definitions): readonly TypeModel[] {
   return listParts(key).flatMap((part) => listOptions(part, definitions));
 }
@@ -104,6 +106,7 @@ function isPart(type: TypeModel): boolean {
   return type.kind === 'date' || type.kind === 'literal' || isPlainPart(type);
 }
 
+/** Whether JSON represents this part of a key without a conversion. */
 function isPlainPart(type: TypeModel): boolean {
   if (type.kind === 'keyword') return ['string', 'number', 'boolean'].includes(type.name);
   if (type.kind === 'literal') return typeof type.value !== 'bigint';

@@ -151,10 +151,12 @@ export interface MigrateModel extends HookModel {
 export interface CodeModel {
   /** Without the migration, which also depends on the releases. */
   readonly fingerprint: Fingerprint;
-  /** The hash of `migrate()`, the names of all properties that it uses, and whether it may change any in place. */
   readonly migrate: {
+    /** The hash of `migrate()`. */
     readonly hash: string;
+    /** The names of all properties that the method uses. */
     readonly names: ReadonlySet<string>;
+    /** Whether the method may change an object in place. */
     readonly mayChangeObjects: boolean;
   };
   /** The fields that each index may read, by its part of the fingerprint. */

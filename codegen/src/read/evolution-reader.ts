@@ -89,6 +89,7 @@ function readVersion(node: MethodDeclaration | PropertyDeclaration): number | un
   return to === from! + 1 ? from : undefined;
 }
 
+/** See {@link MigrateModel.writes}. */
 function findWrites(method: MethodDeclaration): readonly string[] | undefined {
   const returned = method
     .getDescendantsOfKind(ts.SyntaxKind.ReturnStatement)
@@ -96,11 +97,12 @@ function findWrites(method: MethodDeclaration): readonly string[] | undefined {
     .flatMap(({ compilerNode: { expression } }) => (expression ? listBranches(expression) : []))
     .flatMap((result) => (ts.isObjectLiteralExpression(result) ? result.properties : undefined));
   const uses = listUses(method).flatMap((use) => use?.compilerNode.parent ?? []);
-  // A returned `...old` changes nothing, unless `old` may have another value by then.
+  // `return { ...old }` writes no field. That only holds if all uses of `old` are known, because other code could
+  // have changed it.
   const copies: readonly (ts.Node | undefined)[] = findReads(method)
     ? uses.filter(ts.isSpreadAssignment)
     : [];
-  // Any other copy passes on the objects of fields that the method never names.
+  // Through a copy that is not returned at once, the method could change fields that it never names.
   if (copies.some((copy) => !returned.some((property) => property === copy))) return undefined;
   const assigned = method
     .forEachDescendantAsArray()
@@ -113,7 +115,7 @@ function findWrites(method: MethodDeclaration): readonly string[] | undefined {
   return names.every((name) => name !== undefined) ? names : undefined;
 }
 
-/** Returns the uses of the parameter, or else its pattern. */
+/** Returns the uses of the parameter with the old state. If that parameter is destructured, returns its pattern. */
 function listUses(method: MethodDeclaration): readonly (Node | undefined)[] {
   const old = method.getParameters()[0]?.getNameNode();
   if (!Node.isIdentifier(old)) return [old];

@@ -1,5 +1,5 @@
 /**
- * A node builds an index when its parts of the fingerprint change, and trusts that equal parts mean equal entries. So
+ * A node builds an index when its parts of the fingerprint change, because equal parts must mean equal entries. So
  * the part of an index covers its code, and the migrations that may have changed the data that it reads. In doubt, data
  * counts as changed: a needless build only delays the switch to a release.
  */
@@ -25,10 +25,13 @@ export function listTouched(older: LockedClass, { code, evolution, state }: Name
   const { reads, tables, writes } = evolution.migrate!;
   const isPrimitiveField = (name: string): boolean =>
     older.fields.some((field) => field.name === name && isPrimitive(field.schema, older));
-  // Fields may share objects, so a change through one field may show in any other that holds objects.
-  const mayChangeInPlace = (name: string): boolean =>
-    code.migrate.mayChangeObjects &&
-    (!reads || !(isPrimitiveField(name) || [...reads].every(isPrimitiveField)));
+  const mayChangeInPlace = (name: string): boolean => {
+    if (!code.migrate.mayChangeObjects) return false;
+    if (!reads) return true;
+    // Fields may share objects, so a change through one field may show in any other that holds objects.
+    const readsObjects = ![...reads].every(isPrimitiveField);
+    return readsObjects && !isPrimitiveField(name);
+  };
   const keptTables = listTables(older).filter((name) => !evolution.dropped.includes(name));
   const mayWrite = (name: string): boolean =>
     !keptTables.includes(name) && (!writes || writes.includes(name) || mayChangeInPlace(name));
@@ -44,7 +47,7 @@ function isPrimitive(schema: Schema | undefined, owner: LockedClass): boolean {
   return schema !== undefined && PRIMITIVES.has(schema.kind);
 }
 
-/** Returns the parts of the indexes, as far as they differ from those of their code alone. */
+/** Returns the parts of the fingerprint that replace the plain hashes of the indexes, and also cover migrations. */
 export function hashIndexes(
   now: LockedClass,
   { fingerprint, indexed }: CodeModel,
@@ -69,7 +72,7 @@ export function hashIndexes(
   return parts;
 }
 
-/** Returns all that decides the result of a migration. */
+/** Returns the properties that decide the result of a migration, as the input of a hash. */
 export function describeMigration({ dropped, from, method, renamed, types }: LockedMigration): unknown {
   return [from, renamed, dropped, method, types];
 }

@@ -49,7 +49,7 @@ export function planMigrations(
   const kept = released.map((migration, at) => {
     if (at === repaired) {
       const older = releases.find(({ release }) => release.id === migration.from) ?? { ...last, fields: [] };
-      // The data that the failed method has converted stays.
+      // The failed method may have converted some data already, so its fields still count as touched.
       const touches = new Set([...(migration.touches ?? []), ...listTouched(older, now.model)]);
       return { ...migration, ...method, touches: [...touches].toSorted() };
     }

@@ -113,6 +113,7 @@ export function describeChanges(
   return [...sections, ...describeIndexBuilds(indexes), createSummary(changes, classCount, against)];
 }
 
+/** Announces the indexes that a deployment will build. Returns no lines if there are none. */
 export function describeIndexBuilds(indexes: readonly string[]): readonly string[] {
   if (indexes.length === 0) return [];
   return [

@@ -8,7 +8,8 @@
  * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
  * - `index-declarations.ts` reads the options of indexes, which are parts of their own.
- * - `graph.ts` hashes some units with all that they reach. `object-changes.ts` finds out whether they only read.
+ * - `graph.ts` hashes some units with all that they reach.
+ * - `object-changes.ts` decides whether a migration may change objects in place.
  * - `setup.ts` finds code that changes a variable or a library before any command runs. `loading.ts` lists the
  *   candidates, and `effects.ts` excludes those that only compute a value.
  */

@@ -10,8 +10,8 @@ const MUTATING_FUNCTIONS = new Set(['*', 'assign', 'defineProperties', 'definePr
 const isMutating = (name: string): boolean => MUTATING_METHODS.test(name) || MUTATING_FUNCTIONS.has(name);
 
 /**
- * Whether some code may change an object in place. `MutationFinder` follows one value and may lose it, which suits a
- * warning. This must never miss a change, so a change of any object counts, and so does all code without sources.
+ * Whether some code may change an object in place. A missed change would leave an index outdated. So a change of any
+ * object counts, and so does all code without sources. `MutationFinder` is more precise, but may miss a change.
  */
 export function mayChangeObjects({ nodes, units }: Closure): boolean {
   return (

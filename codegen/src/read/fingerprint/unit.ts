@@ -301,7 +301,7 @@ export class Unit implements Route {
     return true;
   }
 
-  /** Writes `this.send(Receiver, …).command`, its `sendEach` or `ref(Receiver, …).method`, without the code of the receiver. */
+  /** Writes a call through `this.send`, `this.sendEach` or `ref`, without the code of the receiver. */
   #writeMessage(call: ts.Node, command?: ts.MemberName): boolean {
     if (!ts.isCallExpression(call)) return false;
     const sending = ['send', 'sendEach'].find((name) => this.#isOwnCall(call, name));

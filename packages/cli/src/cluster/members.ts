@@ -138,7 +138,8 @@ export const transferCommand = defineClusterCommand({
 export const upgradesCommand = defineClusterCommand({
   description:
     '`hold` keeps the machines of all groups on their releases, so that a new build can be rolled back. After ' +
-    '`release`, the group switches when all members can and its new indexes are built. Then the previous build only starts after `decoraft rollback`.',
+    '`release`, the group switches when all members can and its new indexes are built. After that switch, the ' +
+    'previous build only starts after `decoraft rollback`.',
   define: (command) => command.addArgument(new Argument('<action>').choices(['hold', 'release'])),
   async run(invocation) {
     const upgradesHeld = invocation.positionals[0] === 'hold';

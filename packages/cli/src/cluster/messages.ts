@@ -98,9 +98,9 @@ function describeCount(state: State, count: number): string {
 
 function describeRecord(group: string, record: MessageRecord): readonly string[] {
   const { args, command, error, id, key, kind, reached, sender, timeMs } = record;
-  const receiver =
-    reached === undefined ? `the key ${key}` : `each of ${key}: ${formatNumber(reached)} reached`;
-  const withoutError = reached === undefined ? 'not tried since the restart' : 'in progress';
+  const isRange = reached !== undefined;
+  const receiver = isRange ? `each of ${key}: ${formatNumber(reached)} reached` : `the key ${key}`;
+  const withoutError = isRange ? 'in progress' : 'not tried since the restart';
   return [
     `  ${group}/${id}  ${new Date(timeMs).toISOString()}  ${kind} from ${sender}`,
     `    ${command}(${args})${key === undefined ? '' : ` for ${receiver}`}`,

@@ -119,7 +119,8 @@ function chooseTargets(
 ): readonly RollbackRequest[] | undefined {
   if (request.to !== undefined) return undefined;
   const lastMs = steps.reduce((latestMs, { deployedAtMs }) => Math.max(latestMs, deployedAtMs), 0);
-  // A cancelled deployment has no time. A repeated command must not choose the one before it.
+  // A cancelled deployment has no `deployedAtMs`, but counts as the latest. Otherwise, repeating the command would
+  // roll back the deployment before it.
   const cancelled = steps.filter(({ from, isCancellation, to }) => isCancellation && from === to);
   const recent = steps.filter(({ application, deployedAtMs }) =>
     cancelled.length > 0
@@ -150,8 +151,8 @@ function assertPossible(steps: readonly GroupStep[], { application, to }: Rollba
 }
 
 /**
- * Waits while the groups build the indexes of the chosen releases. Returns the state of those builds if data blocks one,
- * or if they show no progress within the time limit.
+ * Waits while the groups build the indexes of the chosen releases. Returns no lines after the switch.
+ * Describes the builds instead if data blocks one of them, or if they show no progress within the time limit.
  */
 async function awaitIndexes(
   invocation: Invocation,
@@ -162,7 +163,7 @@ async function awaitIndexes(
     steps.some((step) => step.application === application && step.to === staged?.release);
   let progress = { text: '', atMs: 0 };
   let reportMs = 0;
-  for (; ; await sleep(systemClock, POLL_MS)) {
+  for (;;) {
     const waiting: ApplicationRelease[] = [];
     await visit(invocation, parts, async (admin) => {
       waiting.push(...(await admin.survey()).view.applications.filter(isChosen));
@@ -170,11 +171,13 @@ async function awaitIndexes(
     const lines = waiting.flatMap(describeStaged).map(escapeControls);
     const nowMs = systemClock.monotonicMs();
     if (lines.join() !== progress.text) progress = { text: lines.join(), atMs: nowMs };
-    if (waiting.length === 0 || waiting.some(isBlocked) || nowMs - progress.atMs >= invocation.timeoutMs)
-      return lines;
-    if (nowMs < reportMs) continue;
-    for (const line of lines) invocation.terminal.printError(line);
-    reportMs = nowMs + REPORT_INTERVAL_MS;
+    const hasStalled = nowMs - progress.atMs >= invocation.timeoutMs;
+    if (waiting.length === 0 || waiting.some(isBlocked) || hasStalled) return lines;
+    if (nowMs >= reportMs) {
+      for (const line of lines) invocation.terminal.printError(line);
+      reportMs = nowMs + REPORT_INTERVAL_MS;
+    }
+    await sleep(systemClock, POLL_MS);
   }
 }
 

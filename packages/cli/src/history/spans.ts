@@ -23,7 +23,11 @@ export interface ClusterSpan extends Span {
   readonly clusterId: string;
 }
 
-/** Returns one span for each chain that the options select. */
+/**
+ * Returns one span for each chain that the options select.
+ *
+ * @param getProgram Only called if the spans begin at a release, whose switch may take a replay to find.
+ */
 export async function findSpans(
   invocation: Invocation<SpanFlags>,
   getProgram: () => Promise<Program>,

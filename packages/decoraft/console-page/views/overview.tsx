@@ -10,7 +10,7 @@ import { listMessageProblems } from './messages.js';
 import { listPauseProblems } from './pauses.js';
 import { Placement } from './placement.js';
 
-/** The limit per dashboard and for quotas, so that one cannot hide the others. */
+/** The most problems to list for one dashboard, or for the quotas of one group, so that they hide no others. */
 const MAX_PROBLEMS = 5;
 
 type Sources = Pick<ViewProps, 'dashboards' | 'node'>;
@@ -40,7 +40,8 @@ export function listProblems(dashboard: DashboardRecord, limit = Infinity): read
 
 function listQuotaProblems({ name, quotaWarnings }: GroupRecord): readonly Problem[] {
   const more = quotaWarnings.length - MAX_PROBLEMS;
-  const messages = more > 0 ? [...quotaWarnings.slice(0, MAX_PROBLEMS), `and ${more} more`] : quotaWarnings;
+  const messages =
+    more > 0 ? [...quotaWarnings.slice(0, MAX_PROBLEMS), `and ${formatNumber(more)} more`] : quotaWarnings;
   const link = toLink('sessions', name);
   return messages.map((message) => ({ tone: 'warn', source: 'Quotas', subject: name, message, link }));
 }

@@ -119,7 +119,7 @@ export interface VersionRecord {
   /** The number of the active release; `undefined` before the first use of a machine. */
   readonly running: number | undefined;
   readonly waiting: number | undefined;
-  /** Set while the waiting release needs indexes. */
+  /** Set while the group builds the indexes of the waiting release. The `lines` are those of `decoraft status`. */
   readonly staged: { readonly isBlocked: boolean; readonly lines: readonly string[] } | undefined;
   /** Members that cannot run the waiting release, or do not respond. */
   readonly blockedBy: readonly string[];
