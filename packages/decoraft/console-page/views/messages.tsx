@@ -21,6 +21,7 @@ const ACTIONS = {
   retry: { verb: 'Retry', effect: 'Each runs once more. A message that fails again returns to this list.' },
   discard: { verb: 'Discard', effect: 'They never run. The changes of their senders stay.' },
 } as const;
+const CANCELLATION_EFFECT = 'They reach no further entities. The changes that they have made so far stay.';
 
 /** An action on a range of IDs, until it is confirmed. */
 interface Change {
@@ -98,7 +99,7 @@ function MessageTable({ group, service, state }: ViewProps & { readonly state: S
           onClose={() => setChange(undefined)}
           action={[ACTIONS[change.action].verb, () => resolve(change)]}
         >
-          <p>{ACTIONS[change.action].effect}</p>
+          <p>{state === 'running' ? CANCELLATION_EFFECT : ACTIONS[change.action].effect}</p>
         </Dialog>
       )}
     </section>
