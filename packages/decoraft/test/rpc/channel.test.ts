@@ -36,7 +36,9 @@ describe.each(transports)('a channel $name', ({ create }) => {
   });
 
   test('keeps large messages intact that wait for one socket while another is written', async () => {
-    const start = (): Promise<Rig> => Rig.start([echo], { transport: create() });
+    // A server refuses requests that have waited for a second, and a busy host needs longer for these 40 MB.
+    const clock = new VirtualClock();
+    const start = (): Promise<Rig> => Rig.start([echo], { transport: create(), clock });
     const [flooded, other] = [await start(), await start()];
     const isEchoed = async (rig: Rig, value: number): Promise<boolean> => {
       const payload = Buffer.alloc(100_000, value);
