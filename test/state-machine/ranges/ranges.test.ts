@@ -230,7 +230,7 @@ describe('an erasure removes a key from the cursor', () => {
     expect(drive.countStamps(keys)).toEqual({ '': 1, x: 99 });
   });
 
-  it('of a failed range', () => {
+  it('of a failed range', { tags: 'slow' }, () => {
     const { drive, keys } = begin(400);
     drive.restart(ReversedFolder);
     drive.settle();
