@@ -33,7 +33,7 @@ const FIRST_MARK = 0x41;
  * among its initial rows. No encoded key equals it.
  */
 export const FAILED = '\xff';
-/** Stands for the staged entries of a written row, until the build computes them. It belongs to no index. */
+/** Replaces the staged entries of a written row, until the build computes them. It belongs to no index. */
 export const PLACEHOLDER: StoredEntry = { index: '', key: UNBUILT, value: '' };
 
 interface IndexTraits {

@@ -1,5 +1,5 @@
 /**
- * `migrate()` may move a Map into a new table. Those *initial rows* are only stored after the switch, so no build adds
+ * `migrate()` may move a Map into a new table. The *initial rows* are only stored after the switch, so no build adds
  * them to an index. Their duplicates are found in a migrated copy of the instance instead.
  */
 import type { RowKey } from '../../../base/index.js';

@@ -137,7 +137,7 @@ export class TableRows {
     this.#write(key, current, row && this.#withStagedEntries(row, [PLACEHOLDER]), unique);
   }
 
-  /** Gives stored rows their entries in the staged indexes, and notes whether the table blocks the switch. */
+  /** Adds stored rows to the staged indexes, and notes whether the table blocks the switch. */
   build(rows: readonly MachineRow[]): void {
     const staged = this.#staged!;
     for (const current of rows) {

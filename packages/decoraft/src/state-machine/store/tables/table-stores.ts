@@ -112,7 +112,7 @@ export class TableStores {
     if (problems.length > 0)
       throw new DecoraftError(
         'AlreadyExists',
-        `${problems.join('; ')}; correct that data, or remove the duplicates in migrate()`,
+        `${problems.join('; ')}; remove the duplicates in migrate(), and run \`npx decoraft release --repair\``,
       );
   }
 
