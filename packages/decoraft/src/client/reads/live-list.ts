@@ -3,8 +3,9 @@
  * would push a row out of one page without moving it into the next, and a deletion would show a row twice. So each
  * page but the last is pinned: it ends at the cursor at which the next one starts, and grows or shrinks instead.
  *
- * The borders change when the user loads more, when a pinned page outgrows its limit, and when one becomes empty.
- * The list keeps showing the old pages until all new ones have arrived.
+ * The borders change when the user loads more, when a filter leaves the last page short, when a pinned page outgrows
+ * its limit or becomes empty, and when a release replaces the index. The list keeps showing the old pages until all
+ * new ones have arrived.
  *
  * An optimistic update changes the list as a whole, because a client cannot tell to which page a new row belongs. The
  * list shows that guess until all pages have a result from after the command.
@@ -76,7 +77,7 @@ interface Page<Item> {
   /**
    * Whether the page joins its successor when it is empty. False until it, or a page that it joins, has had an item.
    * An index, or a query that filters its rows, can return an empty page with a `next`. Such a page would otherwise
-   * be divided and joined forever. `#noteOutgrown` gives it another try.
+   * be divided and joined forever. `#noteOutgrown` also sets this flag, so that such pages do not pile up.
    */
   mayJoin: boolean;
 }
@@ -90,7 +91,10 @@ export class PagedList<Item> implements LiveList<Item> {
   #shown: readonly Page<Item>[];
   /** The pages that are shown as soon as all of them are live and complete. Usually the same as {@link #shown}. */
   #wanted: readonly Page<Item>[];
-  /** `requested` until the last page is live, because its `next` is the new border. */
+  /**
+   * - `requested`: `loadMore()` waits until the last page is live, because its `next` is the new border.
+   * - `loading`: further pages are wanted and not shown yet, after `loadMore()` or after a short page.
+   */
   #more: 'idle' | 'requested' | 'loading' = 'idle';
   /** Whether the probe has had a result. It runs once, at the first `loadMore()`. */
   #isProbed = false;
@@ -101,10 +105,11 @@ export class PagedList<Item> implements LiveList<Item> {
   #minCount: number;
   /** The number of reloads since all wanted pages were last live. */
   #reloadCount = 0;
-  /** See {@link #noteOutgrown}. */
+  /** The number of pages that have outgrown their limits since all empty pages were last allowed to join. */
   #outgrownCount = 0;
-  /** While this is set, the state has its items in place of those of {@link #shown}. */
+  /** The list after its optimistic updates. While it is set, its items replace those of {@link #shown}. */
   #guess: Guess<ListPage<Item>> | undefined;
+  /** Unsubscribes from optimistic updates. Set while the list has a subscriber. */
   #stopGuessing: (() => void) | undefined;
   #state: LiveListState<Item>;
 
@@ -155,6 +160,7 @@ export class PagedList<Item> implements LiveList<Item> {
     this.#publish();
   };
 
+  /** Runs when a command of the guess has ended. After the last command, all pages are read again. */
   #settle(guess: Guess<ListPage<Item>>): void {
     if (guess !== this.#guess) return;
     if (!guess.isPending) {
@@ -201,7 +207,7 @@ export class PagedList<Item> implements LiveList<Item> {
     return this.#shown.some(({ complete, query }) => complete && query.getSnapshot().status === 'loading');
   }
 
-  /** Also drops the borders: a cursor contains the key of a row. */
+  /** Returns to the first page. The borders are dropped too, because cursors contain keys of the previous user's rows. */
   #startOver(): void {
     this.#wanted = [this.#createLastPage(this.#request.after)];
     this.#shown = this.#wanted;
@@ -270,8 +276,9 @@ export class PagedList<Item> implements LiveList<Item> {
   }
 
   /**
-   * Entries that a filter skips may move from old pages to new ones, and the list cannot see that the old ones have
-   * drained. So all empty pages try to join whenever divisions have doubled the number of pages.
+   * Limits the number of empty pages. A page whose entries a filter skips looks the same after those entries have moved
+   * to other pages, so the list cannot detect that the page is no longer needed. Instead, all empty pages may join
+   * whenever divisions have doubled the number of pages. A joined page that is too long is divided again.
    */
   #noteOutgrown(): void {
     this.#outgrownCount += 1;
@@ -288,13 +295,16 @@ export class PagedList<Item> implements LiveList<Item> {
     if (isShort && next !== undefined) {
       // New entries that a filter skips may have pushed items, or the end of the list, beyond the scan of this page.
       const { hasMore, items: shownItems } = this.#state;
-      this.#minCount = Math.max(this.#minCount, shownItems.length + (hasMore ? 0 : this.#request.limit));
+      // A list that has shown its end searches for further items, so that it reaches the end again.
+      const furtherCount = hasMore ? 0 : this.#request.limit;
+      this.#minCount = Math.max(this.#minCount, shownItems.length + furtherCount);
     }
     const missingCount = this.#countMissing();
     if (next === undefined || this.#probeError || (!isRequested && missingCount <= 0)) return false;
-    const limit = last.request.limit + missingCount;
     if (isShort && this.#wanted.length >= this.#shown.length + MAX_SHORT_PAGES) return false;
     if (isShort) this.#more = 'loading';
+    // If a full page lacks only a few items, a higher limit shows them without loading a whole further page.
+    const limit = last.request.limit + missingCount;
     const canGrow = !isRequested && !isShort && missingCount < this.#request.limit && limit <= this.#maxLimit;
     if (canGrow)
       this.#wanted = this.#wanted.toSpliced(-1, 1, this.#createPage('last', { ...last.request, limit }));
@@ -302,13 +312,11 @@ export class PagedList<Item> implements LiveList<Item> {
     return true;
   }
 
-  /** Returns how many items the wanted pages lack for {@link #minCount}; 0 until all pages have arrived. */
+  /** Returns how many items the wanted pages lack for {@link #minCount}: negative for a surplus, 0 while any loads. */
   #countMissing(): number {
     if (!this.#wanted.every((page) => isLiveAndComplete(page))) return 0;
-    return this.#wanted.reduce(
-      (left, { query }) => left - query.getSnapshot().value!.items.length,
-      this.#minCount,
-    );
+    const counts = this.#wanted.map(({ query }) => query.getSnapshot().value!.items.length);
+    return this.#minCount - counts.reduce((sum, count) => sum + count, 0);
   }
 
   /** Pins the last page, and adds a new one. */
@@ -361,7 +369,7 @@ export class PagedList<Item> implements LiveList<Item> {
     return { kind, request, query: this.#getQuery(request), complete: undefined, mayJoin: false };
   }
 
-  /** Whether a release has changed the index since this list chose a border of the page. It reloads then. */
+  /** Whether a release has changed the index since this list chose a border of the page, so the list must reload. */
   #hasOutdatedCursor({ query, request }: Page<Item>): boolean {
     const hasOwnCursor = request.after !== this.#request.after || request.through !== this.#request.through;
     return hasOwnCursor && this.#reloadCount < MAX_RELOADS && isInvalidCursor(query.getSnapshot().error);
@@ -404,6 +412,7 @@ export class PagedList<Item> implements LiveList<Item> {
     };
   }
 
+  /** Ignores the error of an outdated cursor, because the list reloads instead of failing. */
   #findError(pages: readonly Page<Item>[]): DecoraftError | undefined {
     const failed = pages.find((page) => page.query.getSnapshot().error && !this.#hasOutdatedCursor(page));
     return failed?.query.getSnapshot().error;

@@ -89,6 +89,7 @@ interface Frame extends Origin, PartitionedCaller {
   readonly depth: number;
   /** Whether an access rule is running, in this frame or around it. */
   readonly isInRule: boolean;
+  /** The nested calls that this frame itself has made. A page counts those of its predicate as work. */
   callCount: number;
 }
 
@@ -126,9 +127,9 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   /**
-   * Whether the outermost call fails, even if it has caught an error. A query may catch all but `Unavailable`: a live
-   * query would keep its fallback, because no read shows when a release arrives. A rule counts as a query, also within
-   * a command.
+   * Whether the outermost call fails, even if it has caught the error of a nested call. A command always does. A query
+   * only fails if the receiver is not ready: a live query would keep its fallback forever, because the switch to a
+   * release changes nothing that it has read. A rule counts as a query, also within a command.
    */
   get #isDoomed(): boolean {
     if (this.#failure === undefined) return false;
@@ -221,28 +222,34 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const { codec } = this.#group;
     const getPage = this.#guard((): (() => unknown) => {
       const bound = this.#findIndex(target);
-      const { range, where } = takePredicate(options, bound.where);
+      const { range, where: predicate } = takePredicate(options, bound.where);
       checkIndexRange(range, bound.where);
       const copy = codec.decode(codec.encode(range)) as IndexRange;
       checkArguments(bound.operation, bound.types, [copy], bound.where);
       const request = this.#toIndexRequest('list', bound, copy);
-      if (where) return this.#prepareFiltered(request, target, where);
+      if (predicate) return this.#prepareFilteredPage(request, target, predicate);
       const page = this.#request(request, target);
       return () => page;
     });
-    // A predicate is the caller's own code, so its errors are not those of a nested call.
+    // A predicate is the caller's own code, so it runs outside of the guard: its errors must not doom a command.
     return getPage();
   }
 
-  /** A predicate has no ID under which a live query could remember its page. So the caller itself reads the entries. */
-  #prepareFiltered(request: Request, target: RefTarget, where: Predicate<unknown>): () => unknown {
+  /**
+   * Checks the request for a page with a predicate, and returns the function that reads the page. A live query cannot
+   * remember this page as a part, because two functions cannot be compared. Its reads count as those of the caller.
+   */
+  #prepareFilteredPage(request: Request, target: RefTarget, predicate: Predicate<unknown>): () => unknown {
     const { bound, readArguments } = request;
     const range = readArguments()[0] as IndexRange;
     this.#admit(request, target);
     if (range.count) refuseCall(`${bound.where}: only a prefix has a count; omit where`);
-    const read = this.#openIndex(bound).select(range);
+    const readPage = this.#openIndex(bound).select(range);
     const decode = (value: Uint8Array): unknown => this.#group.codec.decode(value);
-    return () => mergePages([read((item) => where(toListedItem(item, decode)))], range, decode);
+    return () => {
+      const page = readPage((item) => predicate(toListedItem(item, decode)));
+      return mergePages([page], range, decode);
+    };
   }
 
   count(target: RefTarget, prefix: unknown): number {
@@ -345,7 +352,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return copyAgain(codec, run.use(part, this));
   }
 
-  /** @throws DecoraftError `PermissionDenied` */
+  /** Checks that the principal may make the request. @throws DecoraftError `PermissionDenied` */
   #admit(request: Request, { isGuarded }: RefTarget): void {
     const { codec, features } = this.#group;
     const { guard } = features;
@@ -360,9 +367,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     if (!run) return this.#checkAccess(request);
     // The rule of an entity does not see the arguments.
     const args = request.key === undefined ? encodeArguments(codec, request) : '';
-    const refusal = copyAgain(codec, run.use(toPart('check', request, args, isInRule), this)) as
-      | Refusal
-      | undefined;
+    const check = toPart('check', request, args, isInRule);
+    const refusal = copyAgain(codec, run.use(check, this)) as Refusal | undefined;
     if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
   }
 
@@ -395,7 +401,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const isCommand = bound.operation.kind === 'cmd';
     const known = this.#findChange(bound.machine, key);
     // An entity can be read during its own command, even if that command creates or destroys it.
-    if (bound.needsEntity && !(known && this.#isRunning(known)) && !this.#exists(bound.machine, key))
+    const isRunning = known !== undefined && this.#isRunning(known);
+    if (bound.needsEntity && !isRunning && !this.#exists(bound.machine, key))
       throw new EntityMissing(bound.machine.name, key);
     const machine = known?.machine ?? this.#wake(bound, key);
     const change = isCommand ? this.#admitCommand(bound, key, args, known) : known;
@@ -498,6 +505,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const { live, machines } = this.#group;
     live.dependOnEntity(receiver.id, key);
     const change = this.#findChange(receiver, key);
+    // A nested command may have created or destroyed the entity. The store only shows that after the commit.
     if (change && change !== change.changes.first) return !change.isDestroyed;
     if (!isSameInstance(this.#root.machine, receiver, key)) return this.#visit(receiver, key).exists;
     // The visit of the root is not kept, because the root has its own place in the cache.
