@@ -51,6 +51,7 @@ class Tangle extends StateMachine {
   private list: unknown[] = [];
   private readonly map = new Map<unknown, unknown>();
   private readonly set = new Set<unknown>();
+  private readonly rows = table<number, unknown[]>();
   private record: Record<string, unknown> = {};
 
   @cmd change(seed: number): void {
@@ -71,6 +72,9 @@ class Tangle extends StateMachine {
         () => this.list.pop(),
         () => this.list.splice(1, 1, value),
         () => (this.list[0] = value),
+        () => (this.list[pick([-1, 2, 9])] = value),
+        () => (this.list.length = pick([1, 4, 60])),
+        () => Reflect.deleteProperty(this.list, pick([-1, 0, 2])),
         () => (this.list = this.list.slice(1)),
         () => this.map.set(pick([name, value]), value),
         () => this.map.delete(pick([name, value])),
@@ -92,9 +96,18 @@ class Tangle extends StateMachine {
   }
 
   /** Leaves holes in the list, and stores the text elsewhere. */
-  @cmd assign(index: number, text: string): void {
+  @cmd assign(index: number, text = ''): void {
+    if (abortsUndoLog) Object.prototype.toString.call(this.map);
     this.list[index] = '';
     this.record = { text };
+  }
+
+  @cmd setRow(length: number): void {
+    this.rows.set(0, Object.assign([], { length }));
+  }
+
+  @cmd resize(length: number): void {
+    this.list.length = length;
   }
 }
 
@@ -105,7 +118,7 @@ class TangledEntity extends Tangle {
 for (const Class of [Tangle, TangledEntity])
   defineOperations(
     Class,
-    `\nmachine ${Class.name}\ncmd change(seed: number): void\ncmd put(index: number, text?: string): void\ncmd assign(index: number, text: string): void\n`,
+    `\nmachine ${Class.name}\ncmd change(seed: number): void\ncmd put(index: number, text?: string): void\ncmd assign(index: number, text?: string): void\ncmd resize(length: number): void\ncmd setRow(length: number): void\n`,
   );
 
 class Courier extends StateMachine {
@@ -206,19 +219,43 @@ test('measures an entity before the commit as a run without the undo log does', 
   }
 });
 
-test.each([true, false])('refuses a long array without counting its holes, aborted: %s', (aborts) => {
+test.each([true, false])('refuses a long array before it checks the quota, aborted: %s', (aborts) => {
   abortsUndoLog = aborts;
   const log = new UserLog();
-  // A count of the holes would make the first call exceed a quota, and the second take minutes.
+  // A visit to each hole of the second array would take minutes.
   for (const index of [2e6, 4e9])
-    expect(() => log.run(createUser('eve'), to('tangle', 'put', index))).toThrow('an array with holes');
+    for (const method of ['put', 'assign'])
+      expect(() => log.run(createUser('eve'), to('tangle', method, index, ''))).toThrow(
+        'an array with holes',
+      );
 });
 
-test('frees nothing for the holes of a removed array, because they have cost nothing', () => {
-  const [log, eve] = [new UserLog(), createUser('eve')];
-  log.run(eve, to('tangle', 'assign', 10_000, TEXT));
-  log.run(eve, to('tangle', 'put', 0));
-  expect(log.replica.quotas.getUsed('eve', 'machineBytes')).toBeGreaterThan(TEXT.length);
+describe.each([
+  ['tangle', [], 'machineBytes'],
+  ['tangles', ['a'], 'storedBytes'],
+] as const)('the holes of an array in %s', (machine, key, limit) => {
+  test.each(['put', 'assign', 'resize'])('count from the command %s until their removal', (method) => {
+    abortsUndoLog = false;
+    const log = new UserLog();
+    const eve = createUser('eve', { storedBytes: 1e6 });
+    const run = (name: string, ...args: unknown[]) => log.run(eve, to(machine, name, ...key, ...args));
+    // A large entity is not measured after each command.
+    run('assign', 0, 'x'.repeat(100_000));
+    run('put', 0);
+    expect(() => run(method, 900_000)).toThrow(limit);
+    run(method, 50_000);
+    expect(log.replica.quotas.getUsed('eve', limit)).toBeGreaterThan(790_000);
+    run('put', 0);
+    run(method, 50_000);
+  });
+});
+
+test('charges the holes of an array in a row', () => {
+  const log = new UserLog();
+  const eve = createUser('eve', { storedBytes: 20_000 });
+  expect(() => log.run(eve, to('tangle', 'setRow', 900_000))).toThrow('a row holds');
+  expect(() => log.run(eve, to('tangle', 'setRow', 2_000))).toThrow('storedBytes');
+  log.run(eve, to('tangle', 'setRow', 1_000));
 });
 
 test.each([1, 5, -1])('charges the text at index %i of a new array', (index) => {

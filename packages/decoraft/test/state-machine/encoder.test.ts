@@ -242,13 +242,13 @@ describe('a row takes the same values as a field', () => {
   function expectFrozenCopy(value: unknown): void {
     const expected = copyState([value], 'things') as object;
     for (const object of findReachable(expected)) if (getKind(object) === 'plain') Object.freeze(object);
-    expect(isSameGraph(decodeState(encodeRowValue([value], 'things')), expected)).toBe(true);
+    expect(isSameGraph(decodeState(encodeRowValue([value], 'things').value), expected)).toBe(true);
   }
 
   it('of every supported kind', () => fc.assert(fc.property(graph, expectFrozenCopy)));
 
   it('with one size for all numbers, so that a user at its quota can change them', () => {
-    const sizes = [0, -0.5, 2 ** 40].map((number) => encodeRowValue(number, 'things').length);
+    const sizes = [0, -0.5, 2 ** 40].map((number) => encodeRowValue(number, 'things').value.length);
     expect(new Set(sizes).size).toBe(1);
   });
 

@@ -1,11 +1,9 @@
 import { expect, it } from 'vitest';
-import { weighCached, weighState } from '../../src/state-machine/fields/memory.js';
+import { weighState } from '../../src/state-machine/fields/memory.js';
 
-it('caches and quotas only differ in the holes of arrays', () => {
-  const state = { list: ['text', new Map([[1n, new Uint8Array(9)]])] };
-  const bytes = weighState(state);
-  expect(weighCached(state)).toBe(bytes);
-  state.list.length += 100_000;
-  expect(weighState(state)).toBe(bytes);
-  expect(weighCached(state)).toBeGreaterThan(800_000);
+it('a hole weighs as much as undefined, also in an array with named properties', () => {
+  const properties = { 1: 'text', '-1': 1, '01': 2, includes: 3 };
+  const sparse = Object.assign([], properties, { length: 100 });
+  const dense = Object.assign(Array.from({ length: 100 }), properties);
+  expect(weighState(sparse)).toBe(weighState(dense));
 });

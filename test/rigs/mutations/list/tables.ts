@@ -281,8 +281,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'values: a cache does not count the holes of arrays',
     file: 'packages/decoraft/src/state-machine/fields/memory.ts',
-    find: 'return bytes + holeBytes;',
-    replace: 'return bytes;',
+    find: ' + weighHoles(countHoles(object))',
+    replace: ' + 0 * countHoles(object)',
     test: 'packages/decoraft/test/state-machine/memory.test.ts',
   },
 ];

@@ -25,7 +25,8 @@ import {
   writeText,
 } from './format.js';
 import { createRefusal, describeFault, describeIrregularity } from './intake.js';
-import { type Collection, isLockedByUser, type Properties } from './object-graph.js';
+import { weighHoles } from './memory.js';
+import { type Collection, countHoles, isLockedByUser, type Properties } from './object-graph.js';
 
 /** Growing a Map to this size blocks the event loop for about 50 ms. Smaller Maps would need more lookups. */
 const MAX_NUMBERS_PER_MAP = 1 << 19;
@@ -92,13 +93,21 @@ export function encodeState(state: unknown, where: string): Uint8Array {
   return new StateEncoder(state, where).next(Infinity) ?? NO_BYTES;
 }
 
+export interface EncodedValue {
+  readonly value: Uint8Array;
+  /** The length of the encoding, plus the memory that the holes of its arrays take whenever it is decoded. */
+  readonly valueWeight: number;
+}
+
 /**
  * Checks and encodes a value straight from the user's code. Its objects and arrays decode as frozen.
  *
  * @throws DecoraftError `InvalidArgument` for each value that `Intake` would refuse for a field.
  */
-export function encodeRowValue(value: unknown, where: string): Uint8Array {
-  return new StateEncoder(value, where, 'row').next(Infinity) ?? NO_BYTES;
+export function encodeRowValue(given: unknown, where: string): EncodedValue {
+  const encoder = new StateEncoder(given, where, 'row');
+  const value = encoder.next(Infinity) ?? NO_BYTES;
+  return { value, valueWeight: value.length + weighHoles(encoder.holeCount) };
 }
 
 /** A container whose contents are being written, with the progress. The contents may come from its image. */
@@ -113,6 +122,8 @@ type OpenContainer = { readonly container: Container; at: number } & (
  * only change after {@link preserve}. Neither that nor the size of the pieces affects the bytes.
  */
 export class StateEncoder {
+  /** The holes in the arrays that were written so far. Only counted for a row. */
+  holeCount = 0;
   readonly #root: unknown;
   readonly #where: string;
   /** A state has passed `Intake`, and must be stored as it is. A row has not, and can still be refused. */
@@ -272,6 +283,7 @@ export class StateEncoder {
   #beginIrregular(container: Container, image: object): OpenContainer {
     this.#value(hasDataPrototype(image) ? Object.getPrototypeOf(image) : undefined, container, '__proto__');
     if (Array.isArray(image)) this.#writer.u32(image.length);
+    if (this.#isRow) this.holeCount += countHoles(image);
     return this.#beginObject(container, image);
   }
 

@@ -15,7 +15,7 @@ import {
   Secret,
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
-import { weighObject, weighSlot } from './memory.js';
+import { weighHoles, weighObject, weighSlot } from './memory.js';
 import { createEmpty, isLockedByUser, isReference, type Properties } from './object-graph.js';
 
 /** No result could hold such an array, which one assignment creates. */
@@ -100,8 +100,7 @@ export class Intake {
     } else {
       if (Array.isArray(original)) {
         copy['length'] = original.length;
-        // Holes take memory too.
-        this.bytes += original.length * weighSlot(undefined);
+        this.bytes += weighHoles(original.length);
       }
       for (const key of Object.keys(original)) {
         const value = this.take(original[key], key);

@@ -5,7 +5,7 @@
  * values have equal weights, whatever their history. Replicas diverge unless a command adds at most `Intake.bytes`.
  */
 import { isSecret, readSecret } from '../../base/index.js';
-import { getKind, getParts, isReference } from './object-graph.js';
+import { countHoles, getKind, getParts, isReference } from './object-graph.js';
 
 // Stored totals include these three weights. Never change them: see `semantics/versions.ts`.
 const SLOT_BYTES = 16;
@@ -17,6 +17,9 @@ export function weighSlot(value: unknown): number {
   if (typeof value === 'string') return SLOT_BYTES + value.length;
   return typeof value === 'bigint' ? SLOT_BYTES + (value.toString(16).length >> 1) : SLOT_BYTES;
 }
+
+/** A hole in an array takes as much memory as the value `undefined`. */
+export const weighHoles = (count: number): number => SLOT_BYTES * count;
 
 /** Returns the weight of an object without its values. */
 export function weighObject(object: object): number {
@@ -31,8 +34,6 @@ export function weighObject(object: object): number {
 export interface Weight {
   readonly bytes: number;
   readonly values: number;
-  /** The memory of the holes in arrays. Quotas leave it out, because the undo log does not count new holes. */
-  readonly holeBytes: number;
 }
 
 const VALUES_PER_STEP = 4_096;
@@ -45,20 +46,17 @@ export type Preview = (object: object) => object;
 /** Weighs all that an object reaches. The state must not change between the steps. */
 export function* weighInSteps(state: object, preview?: Preview): Generator<undefined, Weight> {
   const sets = [new Set<object>().add(state)];
-  const weight = { bytes: 0, values: 0, holeBytes: 0 };
+  const weight = { bytes: 0, values: 0 };
   for (const objects of sets) {
     for (const original of objects) {
       const object = preview ? preview(original) : original;
-      const valuesBefore = weight.values;
-      weight.bytes += weighObject(object);
+      weight.bytes += weighObject(object) + weighHoles(countHoles(object));
       for (const part of getParts(object)) {
         if (isReference(part)) addOnce(sets, part);
         weight.bytes += weighSlot(part);
         weight.values += 1;
         if (weight.values % VALUES_PER_STEP === 0) yield;
       }
-      const partCount = weight.values - valuesBefore;
-      if (Array.isArray(object)) weight.holeBytes += SLOT_BYTES * Math.max(0, object.length - partCount);
     }
   }
   return weight;
@@ -69,19 +67,11 @@ function addOnce(sets: Set<object>[], object: object): void {
   if (sets.at(-1)!.add(object).size === OBJECTS_PER_SET) sets.push(new Set());
 }
 
-function weighAtOnce(state: object, preview?: Preview): Weight {
+/** Returns the bytes of a value and of all that it reaches. */
+export function weighState(state: unknown, preview?: Preview): number {
+  if (!isReference(state)) return weighSlot(state);
   const steps = weighInSteps(state, preview);
   let step = steps.next();
   while (!step.done) step = steps.next();
-  return step.value;
-}
-
-/** Returns the bytes that a quota counts. */
-export const weighState = (state: object, preview?: Preview): number => weighAtOnce(state, preview).bytes;
-
-/** Returns the bytes that a cache counts. */
-export function weighCached(value: unknown): number {
-  if (!isReference(value)) return weighSlot(value);
-  const { bytes, holeBytes } = weighAtOnce(value);
-  return bytes + holeBytes;
+  return step.value.bytes;
 }

@@ -234,6 +234,20 @@ export function isImmutable(value: object, maxDepth = MAX_IMMUTABLE_DEPTH): bool
   return true;
 }
 
+/** Whether a key names a position within the length of an array, unlike `-1` or `length`. */
+export function isPosition(array: readonly unknown[], key: string | symbol): boolean {
+  if (typeof key === 'symbol') return false;
+  const position = Number(key) >>> 0;
+  return position < array.length && String(position) === key;
+}
+
+/** Counts the positions of an array that have no element; 0 for other objects. Does not visit each hole. */
+export function countHoles(object: object): number {
+  // The array may have a property with the name of this method.
+  if (!Array.isArray(object) || !Array.prototype.includes.call(object, undefined)) return 0;
+  return object.length - Object.keys(object).filter((key) => isPosition(object, key)).length;
+}
+
 /** Keeps holes, and takes more elements than a call can have arguments. */
 export function replaceTail(array: unknown[], start: number, tail: readonly unknown[]): void {
   array.length = start;
@@ -247,8 +261,12 @@ export const ALL_KEYS = Symbol('decoraft.allKeys');
 /** Receives the writes that pass the proxies of an undo log, before they happen. See `replica/live/reads.ts`. */
 export interface WriteObserver {
   write(target: object, key: unknown): void;
-  /** In addition to {@link write}, receives the elements that leave an array, and those that enter it. */
-  replace?(removed: readonly unknown[], added: readonly unknown[]): void;
+  /**
+   * Follows {@link write}, with the elements that leave an array and those that enter it.
+   *
+   * @param addedHoles The change in the number of its holes, which may be negative.
+   */
+  replace?(removed: readonly unknown[], added: readonly unknown[], addedHoles: number): void;
   /** Receives a date or binary data, which have no proxies. */
   expose(value: object): void;
 }

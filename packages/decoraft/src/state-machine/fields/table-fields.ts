@@ -5,7 +5,7 @@ import { MAX_COUNT_PREFIX } from '../../protocol/index.js';
 import type { IndexConstraints } from '../api/decorators.js';
 import { type AnyIndex, TableField } from '../api/table.js';
 import { decodeState } from './decoder.js';
-import { encodeRowValue } from './encoder.js';
+import { type EncodedValue, encodeRowValue } from './encoder.js';
 import { runReadOnly } from './read-only/read-only-run.js';
 import { type Realm, runInContext } from '../realm/realm.js';
 import { createFixedSources } from '../realm/sources.js';
@@ -17,11 +17,10 @@ const MAX_INDEX_NAME_LENGTH = 100;
 const MAX_INDEX_KEYS = 1_000;
 
 /** A row that is valid for its table. */
-export interface EncodedRow {
+export interface EncodedRow extends EncodedValue {
   readonly key: RowKey;
   /** The keys of the row in each index, by the name of the index. */
   readonly indexKeys: Readonly<Record<string, readonly RowKey[]>>;
-  readonly value: Uint8Array;
 }
 
 /** The rows that `migrate()` has given to the new tables of an instance, until an entry stores them. */
@@ -98,7 +97,7 @@ export function hideTables(instance: object, names: readonly string[]): void {
 
 /** Returns a value as a table would return it. Throws like `encodeRowValue`. */
 export function copyFrozen(value: unknown, where: string): unknown {
-  return decodeState(encodeRowValue(value, where));
+  return decodeState(encodeRowValue(value, where).value);
 }
 
 /** Runs a function of the user that may only depend on its arguments. */
@@ -113,9 +112,9 @@ export function encodeRow(
   given: unknown,
   where: string,
 ): EncodedRow {
-  const value = encodeRowValue(given, where);
-  if (value.length > MAX_VALUE_BYTES) {
-    const problem = `a value takes ${value.length} bytes, but a row holds ${MAX_VALUE_BYTES}`;
+  const { value, valueWeight } = encodeRowValue(given, where);
+  if (valueWeight > MAX_VALUE_BYTES) {
+    const problem = `a value takes ${valueWeight} bytes, but a row holds ${MAX_VALUE_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);
   }
   // An index must see the same value as when it is rebuilt from the stored row.
@@ -127,5 +126,5 @@ export function encodeRow(
     const keys = listIndexKeys(index, { key: decodeKey(key, 0)[0], value: copy }, realm, place);
     indexKeys[name] = encodeKeys(keys, place, MAX_INDEX_KEYS);
   }
-  return { key, indexKeys, value };
+  return { key, indexKeys, value, valueWeight };
 }

@@ -17,14 +17,17 @@ import { isEvent } from '../api/event.js';
 import type { Digest } from './digest.js';
 import { Intake, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
+import { weighHoles } from './memory.js';
 import {
   ALL_KEYS,
   type Collection,
+  countHoles,
   createEmpty,
   getKind,
   immutables,
   insert,
   isImmutable,
+  isPosition,
   isReference,
   type Kind,
   type Properties,
@@ -160,6 +163,12 @@ export class UndoLog implements Owner {
   noteWrite(path: Traced | undefined, key: unknown, value: unknown): void {
     if (path?.id !== undefined) this.#traceWrite(path, path.id, key, value);
     (path ? this.#writes : this.#fieldWrites).push({ path, key, value });
+  }
+
+  /** Reports a change of an array to the quotas. See {@link WriteObserver.replace}. */
+  noteElements(removed: readonly unknown[], added: readonly unknown[], addedHoles: number): void {
+    if (addedHoles > 0) this.#intake.bytes += weighHoles(addedHoles);
+    this.observer?.replace?.(removed, added, addedHoles);
   }
 
   /** Returns the fields that a run has assigned, and whether it has changed any object within the fields. */
@@ -531,21 +540,28 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
   }
 
   override set(target: unknown[], key: string | symbol, value: unknown, receiver: unknown): boolean {
-    const start = key === 'length' ? Math.min(Number(value), target.length) : target.length;
+    const lengthBefore = target.length;
+    const start = key === 'length' ? Math.min(Number(value), lengthBefore) : lengthBefore;
     const tail = target.slice(start);
     // An invalid length throws and changes nothing.
     if (Number.isInteger(start) && start >= 0) this.log.onRollback(() => replaceTail(target, start, tail));
-    this.log.observer?.replace?.(
-      key === 'length' ? tail : readElement(target, key),
-      key === 'length' ? [] : [value],
-    );
+    const overwritten = readElement(target, key);
     super.set(target, key, value, receiver);
+    const addedPositions = Math.max(0, target.length - lengthBefore);
+    if (key === 'length') {
+      this.log.noteElements(tail, [], addedPositions - countHoles(tail));
+    } else {
+      const fillsPosition = overwritten.length === 0 && isPosition(target, key);
+      this.log.noteElements(overwritten, [value], addedPositions - Number(fillsPosition));
+    }
     return target.length < MAX_VALUE_ITEMS || target.length <= start + 1 || this.log.refuse(SPARSE_ARRAY);
   }
 
   override deleteProperty(target: unknown[], key: string | symbol): boolean {
-    this.log.observer?.replace?.(readElement(target, key), []);
+    if (key === 'length') return false;
+    const removed = readElement(target, key);
     this.save(key);
+    this.log.noteElements(removed, [], isPosition(target, key) ? removed.length : 0);
     this.log.noteWrite(this, key, REMOVED);
     return Reflect.deleteProperty(target, key);
   }
@@ -568,7 +584,7 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
     const stored = items.map((item) => log.store(item));
     const removed = target.slice(from, from + Math.max(0, Math.trunc(count) || 0));
-    log.observer?.replace?.(removed, items);
+    log.noteElements(removed, items, -countHoles(removed));
     const keptCount = target.length - from - removed.length;
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(target.length - keptCount))));
     target.splice(from, removed.length, ...stored);
@@ -605,7 +621,7 @@ const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
   push: (self, ...items) => {
     const { log, target } = self;
     log.beforeWrite(target, ALL_KEYS);
-    log.observer?.replace?.([], items);
+    log.noteElements([], items, 0);
     const { length } = target;
     log.onRollback(() => (target.length = length));
     for (const item of items) {

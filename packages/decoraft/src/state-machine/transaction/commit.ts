@@ -56,13 +56,14 @@ function checkCharges({ instances, obstacles, result, totals }: Changes): void {
 }
 
 function prepareFields({ changes: { totals }, fields, invocation, meter, tables }: InstanceChange): void {
-  if (meter && !fields.log?.isAborted) {
-    const rowBytes = tables?.addedBytes ?? 0;
-    totals.machineBytes += meter.verify(rowBytes, fields.log);
-    // The deleted rows may belong to other users.
-    totals.storedBytes += Math.max(0, rowBytes);
-  }
+  if (!fields.log?.isAborted) meter?.measure(fields.log);
+  // An invalid value is refused before the quota is checked, so that the error is the same with and without an undo log.
   fields.prepare(invocation.method.name);
+  if (!meter) return;
+  const rowBytes = tables?.addedBytes ?? 0;
+  totals.machineBytes += meter.verify(rowBytes);
+  // The deleted rows may belong to other users.
+  totals.storedBytes += Math.max(0, rowBytes);
 }
 
 /** Storing an object runs its getters. */

@@ -115,7 +115,7 @@ function combineObservers(
   const observers = [one, other];
   return {
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
-    replace: (removed, added) => observers.forEach((observer) => observer.replace?.(removed, added)),
+    replace: (...change) => observers.forEach((observer) => observer.replace?.(...change)),
     expose: (value) => observers.forEach((observer) => observer.expose(value)),
   };
 }

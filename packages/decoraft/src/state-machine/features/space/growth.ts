@@ -12,13 +12,14 @@ import {
   type WriteObserver,
   ALL_KEYS,
   type Collection,
+  countHoles,
   findReachable,
   getKind,
   getParts,
   isReference,
 } from '../../fields/object-graph.js';
 import { type UndoLog, unwrap } from '../../fields/undo-log.js';
-import { weighObject, weighSlot } from '../../fields/memory.js';
+import { weighHoles, weighObject, weighSlot } from '../../fields/memory.js';
 
 /** The content of one key of an object or a collection: key and value, only the key for a set, or empty if absent. */
 type Entry = readonly unknown[];
@@ -38,6 +39,8 @@ export class GrowthObserver implements WriteObserver {
   readonly #entriesBefore = new Map<object, Map<unknown, Entry>>();
   /** The elements that have entered or left any array. */
   readonly #elements: Changes = { added: [], removed: [] };
+  /** The holes that all arrays have gained, less those that they have lost. */
+  #addedHoles = 0;
   /** The maps and sets that the command has cleared. */
   readonly #cleared = new Set<Collection>();
 
@@ -56,7 +59,8 @@ export class GrowthObserver implements WriteObserver {
     else this.#saveEntry(target, key);
   }
 
-  replace(removed: readonly unknown[], added: readonly unknown[]): void {
+  replace(removed: readonly unknown[], added: readonly unknown[], addedHoles: number): void {
+    this.#addedHoles += addedHoles;
     removed.forEach((element) => this.#elements.removed.push(element));
     added.forEach((element) => this.#elements.added.push(element));
   }
@@ -78,6 +82,7 @@ export class GrowthObserver implements WriteObserver {
     balance.count(Object.values(this.#machine), 1);
     balance.count(this.#elements.removed.map(toVisible), -1);
     balance.count(this.#elements.added, 1);
+    balance.addHoles(this.#addedHoles);
     for (const [target, entries] of this.#entriesBefore) {
       // The new entries are read through the proxy, because the object itself still has the keys that were deleted.
       const proxy = log.wrap(target) as object;
@@ -122,6 +127,7 @@ export function observeWithoutLog(machine: object): (maxFreedBytes?: number) => 
     balance.count(Object.values(machine), sign);
     for (const object of old) {
       balance.count(getParts(object), sign);
+      balance.addHoles(sign * countHoles(object));
       if (getKind(object) === 'plain' && !Array.isArray(object)) balance.count(Object.keys(object), sign);
     }
   };
@@ -159,6 +165,10 @@ class Balance {
       const object = unwrap(value);
       if (isReference(object)) this.#places.set(object, (this.#places.get(object) ?? 0) + sign);
     }
+  }
+
+  addHoles(count: number): void {
+    this.#bytes += weighHoles(count);
   }
 
   /** Adds the content of the new objects, subtracts that of the removed ones, and returns the sum. */
@@ -219,14 +229,13 @@ function* listSizes(
       yield weighSlot(part);
       if (isReference(part)) stack.push(unwrap(part) as object);
     }
+    yield weighHoles(countHoles(object));
   }
 }
 
 /**
  * Yields the same values as `getParts`, but the elements before the first hole one by one: `getParts` would copy a
  * huge array before the caller can stop.
- *
- * Holes do not count. One assignment creates any number of them for free, so their removal must not free anything.
  */
 function* listElements(array: readonly unknown[]): Iterable<unknown> {
   let at = 0;

@@ -132,9 +132,9 @@ class Charge implements CommandMeter {
     else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
-  verify(rowBytes: number, log?: UndoLog): number {
-    const { machine, obstacles } = this.#options.transaction;
-    const { meters, quotas } = this.#options;
+  measure(log?: UndoLog): void {
+    const { machine } = this.#options.transaction;
+    const { meters } = this.#options;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
     } else {
@@ -142,6 +142,11 @@ class Charge implements CommandMeter {
       const counted = log ? this.observer?.countBytes(log, [], ownBytes) : this.#countWithoutLog?.(ownBytes);
       this.#addedBytes = counted ?? this.#addedBytes;
     }
+  }
+
+  verify(rowBytes: number): number {
+    const { obstacles } = this.#options.transaction;
+    const { quotas } = this.#options;
     const shortage =
       quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes) ??
       quotas.findShortage(obstacles.claimant, 'storedBytes', rowBytes);

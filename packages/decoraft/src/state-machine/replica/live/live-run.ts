@@ -15,7 +15,7 @@ import { areEqualBytes, rethrowFault } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { Sources } from '../../realm/sources.js';
-import { weighCached } from '../../fields/memory.js';
+import { weighState } from '../../fields/memory.js';
 import { isReference } from '../../fields/object-graph.js';
 import { Memo, type MemoTable, NO_VALUE, type Part, SHARED, type Step } from './memos.js';
 import { ReadSet } from './reads.js';
@@ -268,7 +268,7 @@ export class LiveRun {
     const { kind } = memo.part;
     if (kind !== 'root') {
       if (previous && this.#areEqual(previous.value, value)) memo.version = previous.version;
-      memo.bytes = ENTRY_BYTES + weighCached(value);
+      memo.bytes = ENTRY_BYTES + weighState(value);
     }
     if (kind === 'nested' && !this.#options.table.cache.hasRoom(this.#addedBytes + memo.bytes)) return;
     this.#addedBytes += memo.bytes;

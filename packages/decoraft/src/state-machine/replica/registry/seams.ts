@@ -264,8 +264,10 @@ export interface CommandMeter {
   readonly needsCheckpoint: boolean;
   /** Called before a run without an undo log. */
   beforeCheckpoint(): void;
-  /** Called after the method, with its undo log if any. Returns the growth of the fields, or throws to roll back. */
-  verify(addedRowBytes: number, log?: UndoLog): number;
+  /** Called after the method, with its undo log if any, and before the stored values are checked and copied. */
+  measure(log?: UndoLog): void;
+  /** Returns the measured growth of the fields, or throws to roll back. */
+  verify(addedRowBytes: number): number;
   commit(addedRowBytes: number): void;
 }
 

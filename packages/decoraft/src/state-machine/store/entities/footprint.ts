@@ -1,6 +1,6 @@
 import type { CompactBytes } from '../../../rows/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { weighCached } from '../../fields/memory.js';
+import { weighState } from '../../fields/memory.js';
 import { getTable } from '../../fields/table-fields.js';
 import type { EntityHeader } from './record.js';
 
@@ -60,7 +60,7 @@ export class Footprint {
 }
 
 function weighInstance({ instance, tables }: RegisteredMachine): number {
-  let bytes = weighCached(Object.values(instance));
+  let bytes = weighState(Object.values(instance));
   for (const name of tables)
     bytes += TABLE_BYTES * (1 + Object.keys(getTable(instance, name).indexes).length);
   return bytes;

@@ -2,7 +2,7 @@
 import { ByteReader, ByteWriter, copyKey, type OrderedKey } from '../../../base/index.js';
 import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { decodeState } from '../../fields/decoder.js';
-import { weighCached } from '../../fields/memory.js';
+import { weighState } from '../../fields/memory.js';
 import { copyTemplate, createTemplate, NO_TEMPLATE } from '../../fields/template.js';
 import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
 import { findKeyStart } from '../keys.js';
@@ -90,7 +90,7 @@ class DecodedContent implements RowContent {
 
 const DECODER: RowDecoder<DecodedContent> = {
   decode: (row) => new DecodedContent(new EncodedContent(row)),
-  weigh: ({ key, template }) => weighCached([key, template]),
+  weigh: ({ key, template }) => weighState([key, template]),
 };
 
 export function readContent(row: MachineRow): RowContent {

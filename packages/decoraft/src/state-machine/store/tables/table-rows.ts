@@ -99,15 +99,15 @@ export class TableRows {
     return value;
   }
 
-  /** Names the entries of a new row, and estimates the bytes that the row and those take in the store. */
-  toStoredRow({ indexKeys, key, value }: EncodedRow): StoredRow {
+  /** Names the entries of a new row, and computes the bytes that quotas count for the row and its entries. */
+  toStoredRow({ indexKeys, key, value, valueWeight }: EncodedRow): StoredRow {
     const { directory, machine } = this.tables;
     const entries = toEntries(this.indexes.all, indexKeys);
     const keyBytes = OVERHEAD_BYTES + directory.owner.length + key.length;
     return {
       version: machine.version,
       value,
-      weight: keyBytes + value.length + weighEntries(keyBytes, entries),
+      weight: keyBytes + valueWeight + weighEntries(keyBytes, entries),
       entries,
     };
   }
