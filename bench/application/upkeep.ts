@@ -81,12 +81,12 @@ async function replayAndRepair(): Promise<void> {
   project.replace('market.machine.ts', line, `${line} if (this.key.endsWith('0')) this.profile.credits++;`);
   await Promise.all([release.build(), pause(UPLOAD_MS)]);
   const plan = project.path('plan.json');
-  const replay = ['replay', backup, '--app', release.program];
+  const replay = ['history', 'replay', backup, '--app', release.program];
   await time('replay', () => runCommandLine(...replay, '--grep', 'no such command'));
   await time('search for victims', () =>
     runCommandLine(...replay, '--candidate', 'members', '--from', '1', '--save', plan),
   );
-  const output = await time('repair', () => runCommandLine('repair', plan, '--force'));
+  const output = await time('repair', () => runCommandLine('history', 'repair', plan, '--force'));
   match(
     output.trim().split('\n').at(-1)!,
     new RegExp(`^Repaired ${Math.ceil(size / 10).toLocaleString('en')} key`),

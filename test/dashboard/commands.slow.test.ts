@@ -75,30 +75,30 @@ it('no command passes control characters to the terminal', async () => {
 
 it('finds, shows and retries failed items, also without a console', async () => {
   const mail = new Queue<string>(await start({ console: false }), 'jobs', 'mail');
-  expect(await decoraft('dashboard')).toMatch(/^0: Queues.*Nothing needs attention.$/s);
+  expect(await decoraft('machine dashboard')).toMatch(/^0: Queues.*Nothing needs attention.$/s);
   const id = await failItem(mail, 'Ada', 'no such user\u001B[2J');
   await failItem(mail, 'Bob', 'over quota');
   await failItem(mail, 'Eve', 'over quota');
 
   await expect
-    .poll(() => decoraft('dashboard'))
+    .poll(() => decoraft('machine dashboard'))
     .toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
-  expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +active +0 +0 +0 +3 /);
-  expect(await decoraft('queues mail')).toMatch(
+  expect(await decoraft('work queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +active +0 +0 +0 +3 /);
+  expect(await decoraft('work queues mail')).toMatch(
     /\[Failed 3\].*"Ada" +no such user\\u001b\[2J +1 .*Actions: pause, retry$/s,
   );
-  expect(await readJson(`queues mail ${id}`)).toMatchObject({
+  expect(await readJson(`work queues mail ${id}`)).toMatchObject({
     facts: { State: 'failed', Data: '"Ada"' },
     actions: ['retry', 'remove'],
   });
 
-  expect(await decoraft(`queues mail ${id} --remove`)).toBe(`0: mail ${id}: Remove: done.`);
-  expect(await decoraft('queues mail --remove')).toMatch(
+  expect(await decoraft(`work queues mail ${id} --remove`)).toBe(`0: mail ${id}: Remove: done.`);
+  expect(await decoraft('work queues mail --remove')).toMatch(
     /^1: .*mail has no action remove now; its actions: pause, retry/,
   );
-  expect(await decoraft('queues mail failed --retry')).toBe('0: mail failed: Retry all: done (2).');
-  expect(await decoraft('queues mail --pause')).toMatch(/^0/);
-  expect(await readJson('queues')).toMatchObject({
+  expect(await decoraft('work queues mail failed --retry')).toBe('0: mail failed: Retry all: done (2).');
+  expect(await decoraft('work queues mail --pause')).toMatch(/^0/);
+  expect(await readJson('work queues')).toMatchObject({
     rows: [{ name: 'mail', state: 'paused', ready: 2, failed: 0 }],
   });
 });
@@ -108,20 +108,22 @@ it('shows and runs schedules, shows locks, and pages the dashboard of a user', a
   const cron = new CronJobsClient(cluster, 'cron');
   await cron.define('report', SCHEDULE, Date.now() + 36_000_000);
   await runJob(cron, 'report', 'no paper');
-  expect(await decoraft('cron')).toMatch(/report +scheduled +0 3 \* \* \* +in 10 h .* failed +1 +no paper/);
-  expect(await decoraft('cron report --run')).toBe('0: report: Run now: done.');
+  expect(await decoraft('work cron')).toMatch(
+    /report +scheduled +0 3 \* \* \* +in 10 h .* failed +1 +no paper/,
+  );
+  expect(await decoraft('work cron report --run')).toBe('0: report: Run now: done.');
   expect(await cron.advance('report')).toMatchObject({ kind: 'run' });
 
   await new Lock(cluster, 'locks', 'printer').acquire();
-  expect(await decoraft('locks printer')).toMatch(/State +held\nHolder +\S+ \(session \d+\)/);
+  expect(await decoraft('work locks printer')).toMatch(/State +held\nHolder +\S+ \(session \d+\)/);
 
   const orders = new OrdersClient(cluster, 'orders');
   await Promise.all(Array.from({ length: 51 }, (_, at) => orders.place(`a${10 + at}`)));
-  expect(await decoraft('dashboard orders')).toMatch(/\na59 .*\nMore with: --after a59$/);
-  expect(await readJson('dashboard orders --after a59')).toMatchObject({
+  expect(await decoraft('machine dashboard orders')).toMatch(/\na59 .*\nMore with: --after a59$/);
+  expect(await readJson('machine dashboard orders --after a59')).toMatchObject({
     rows: [{ id: 'a60', path: ['a60'] }],
   });
-  expect(await readJson('dashboard orders a17 --action ship')).toEqual({
+  expect(await readJson('machine dashboard orders a17 --action ship')).toEqual({
     action: 'ship',
     path: ['a17'],
     result: true,
@@ -132,30 +134,30 @@ it('names the mistake and the choices', async () => {
   const groups = { eu: () => ({ machines: { jobs: new Queues(), bulk: new Queues() } }) };
   const cluster = await start({ groups });
   await new Queue<string>(cluster.group('eu'), 'bulk', 'mail').enqueue('Ada');
-  const mail = 'queues mail --machine bulk';
+  const mail = 'work queues mail --machine bulk';
   for (const [line, expected] of [
-    ['queues', /^2: .*choose one with --machine: jobs \(--group main\), jobs \(--group eu\), bulk/],
-    ['queues --machine jobs', /^2: .*choose one with --group/],
-    ['queues --machine job', /^2: .*there is no machine job with queues/],
-    ['locks --group eu', /^2: .*hosts no machine with locks/],
-    ['locks --group us', /^2: .*no dashboard in group us/],
-    ['queues --pause', /^2: .*--pause needs the name of a queue/],
+    ['work queues', /^2: .*choose one with --machine: jobs \(--group main\), jobs \(--group eu\), bulk/],
+    ['work queues --machine jobs', /^2: .*choose one with --group/],
+    ['work queues --machine job', /^2: .*there is no machine job with queues/],
+    ['work locks --group eu', /^2: .*hosts no machine with locks/],
+    ['work locks --group us', /^2: .*no dashboard in group us/],
+    ['work queues --pause', /^2: .*--pause needs the name of a queue/],
     [`${mail} --pause --resume`, /^2: .*exclude each other/],
     [`${mail} dead`, /^1: .*'dead' is neither the ID of an item nor one of ready, delivered/],
     [`${mail} 99 --retry`, /^1: .*queue mail has no item 99/],
     [`${mail} --after x`, /^1: .*after must be an integer/],
     [
-      'queues male --machine bulk --pause',
+      'work queues male --machine bulk --pause',
       /^1: .*NotFound: queue male has no items.*\nOmit the last argument/,
     ],
-    ['cron reprot --run --json', /^1: {"error":{"code":"NotFound","message":".*no schedule reprot/],
+    ['work cron reprot --run --json', /^1: {"error":{"code":"NotFound","message":".*no schedule reprot/],
     [`${mail} --pause`, /^0: mail: Pause: done/],
   ] as const) {
     expect(await decoraft(line)).toMatch(expected);
   }
   vi.stubEnv('DECORAFT_SECRET', undefined);
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'worker', roles: ['decoraft:backend'] }));
-  expect(await decoraft('cron')).toMatch(/^1: .*PermissionDenied/);
+  expect(await decoraft('work cron')).toMatch(/^1: .*PermissionDenied/);
 });
 
 it('shows and changes the runs of a workflow in the parts of a split group', async () => {
@@ -168,8 +170,11 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
     'byState',
     '$keys',
   ]);
-  expect(await decoraft('split shop')).toMatch(/^0/);
-  const [parent, child] = ['dashboard scripts --group shop', 'dashboard scripts --group shop--2'];
+  expect(await decoraft('group split shop')).toMatch(/^0/);
+  const [parent, child] = [
+    'machine dashboard scripts --group shop',
+    'machine dashboard scripts --group shop--2',
+  ];
   expect(await readJson(parent)).toMatchObject({
     rows: [{ id: STAYS }],
     facts: { 'Further runs in': 'shop--2' },
@@ -182,20 +187,20 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
   await expect(scripts.get(MOVES).result()).rejects.toThrow('an operator');
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['decoraft:admin'] }));
   vi.stubEnv('DECORAFT_SECRET', undefined);
-  expect(await decoraft(`runs restart scripts ${MOVES} --step 0 --force`)).toMatch(/^0: .*done/);
-  expect(await decoraft(`runs show scripts ${MOVES}`)).toMatch(/0\. sleep +discarded/);
-  expect(await decoraft(`runs signal scripts ${MOVES} note hello`)).toMatch(/^0: .*sent note/);
-  expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail`)).toContain('Add --force');
+  expect(await decoraft(`work runs restart scripts ${MOVES} --step 0 --force`)).toMatch(/^0: .*done/);
+  expect(await decoraft(`work runs show scripts ${MOVES}`)).toMatch(/0\. sleep +discarded/);
+  expect(await decoraft(`work runs signal scripts ${MOVES} note hello`)).toMatch(/^0: .*sent note/);
+  expect(await decoraft(`work runs resolve scripts ${STAYS} --step 0 fail`)).toContain('Add --force');
   expect(await decoraft('status --group shop')).not.toContain('paused runs');
-  expect(await decoraft(`runs pause scripts ${STAYS}`)).toMatch(/^0: .*done/);
+  expect(await decoraft(`work runs pause scripts ${STAYS}`)).toMatch(/^0: .*done/);
   expect(await decoraft('status --group shop')).toMatch(/need attention.*scripts has paused runs/s);
   await expect.poll(() => decoraft('status'), { timeout: 20_000 }).toContain('scripts has paused runs');
-  expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail --force`)).toMatch(/^0: .*done/);
-  expect(await decoraft('runs terminate scripts --force')).toMatch(/^2: .*needs the ID/);
-  expect(await decoraft('runs abort scripts --state open --force')).toMatch(/^1: .*by the reason/);
-  expect(await decoraft('runs terminate scripts --state open')).toMatch(/possible for 2 runs.*No undo/s);
-  expect(await decoraft('runs terminate scripts --release 1 --force')).toContain('done for 2 runs');
-  expect(await readJson(`runs list scripts --state terminated --prefix ${MOVES}`)).toMatchObject({
+  expect(await decoraft(`work runs resolve scripts ${STAYS} --step 0 fail --force`)).toMatch(/^0: .*done/);
+  expect(await decoraft('work runs terminate scripts --force')).toMatch(/^2: .*needs the ID/);
+  expect(await decoraft('work runs abort scripts --state open --force')).toMatch(/^1: .*by the reason/);
+  expect(await decoraft('work runs terminate scripts --state open')).toMatch(/possible for 2 runs.*No undo/s);
+  expect(await decoraft('work runs terminate scripts --release 1 --force')).toContain('done for 2 runs');
+  expect(await readJson(`work runs list scripts --state terminated --prefix ${MOVES}`)).toMatchObject({
     runs: [{ id: MOVES }],
   });
 });
@@ -212,17 +217,17 @@ it('moves the runs of a bad release to its correction, and names those that do n
   await Promise.all(ids.map((id) => scripts.get(id).start(['crash'])));
   await scripts.get('waits').start(['sleep', 1e9]);
   await expect
-    .poll(() => decoraft('runs upgrade scripts --reason TypeError'), patient)
+    .poll(() => decoraft('work runs upgrade scripts --reason TypeError'), patient)
     .toMatch(/^1: .*for 0 runs, refused by 3 runs/);
   await closeAll();
 
   const corrected = ScriptClient.entities(await deploy(CorrectedFamily), 'scripts', { timeoutMs: 60_000 });
-  const upgrade = 'runs upgrade scripts --release 1';
+  const upgrade = 'work runs upgrade scripts --release 1';
   await expect
     .poll(() => decoraft(upgrade), patient)
     .toMatch(/^1: .*possible for 3 runs.*does not replay.*\n  odd\nNothing was changed/s);
   expect(await decoraft(`${upgrade} --force`)).toMatch(/^1: .*done for 3 runs, refused by 1 run/);
   expect(await corrected.get('order-0').result()).toEqual([0]);
   expect(await decoraft(`${upgrade} --ignore-arguments --force`)).toMatch(/^0: .*done for 1 run,/);
-  expect(await decoraft('runs list scripts --release 1')).toBe('0: No open run matches.');
+  expect(await decoraft('work runs list scripts --release 1')).toBe('0: No open run matches.');
 });

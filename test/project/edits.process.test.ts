@@ -98,7 +98,7 @@ class Deployment {
     this.#peers = await freePeers();
     project.remove('data');
     await this.restart(builds.before, 'SIGKILL', 'abc');
-    await project.decoraft(`split main --timeout 120 --addresses ${this.#peers['a']}`);
+    await project.decoraft(`group split main --timeout 120 --addresses ${this.#peers['a']}`);
     this.cluster = await connect(Object.values(this.#peers), { sessionTimeoutMs: 60_000 });
     this.shops = ROWS.flatMap(({ folder }) =>
       clients.listShops(this.cluster, folder, [STAYS, MOVES]).map((shop) => ({ folder, shop, charges: [] })),

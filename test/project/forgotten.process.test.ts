@@ -70,9 +70,9 @@ it('on a server, refuses the edit with a command that repairs the build', { tags
   await project.decoraft(refusal.exec(output)![1]!);
   project.remove('.decoraft');
   const repaired = await project.bundle('node.ts', 'third');
-  expect(run('node_modules/@decoraft/cli/dist/main.js', 'replay', 'data', '--app', repaired)).toContain(
-    'account.pay() → 990',
-  );
+  expect(
+    run('node_modules/@decoraft/cli/dist/main.js', 'history', 'replay', 'data', '--app', repaired),
+  ).toContain('account.pay() → 990');
   expect(run(repaired)).toContain('left 940');
 
   project.replace(FILE, '-= 50', '-= 10');

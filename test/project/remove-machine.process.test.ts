@@ -67,11 +67,11 @@ it(
     const early = await launch('c', second);
     await until(
       'the node refuses',
-      () => !early.isRunning && early.output.includes('`npx decoraft remove-machine stalls`'),
+      () => !early.isRunning && early.output.includes('`npx decoraft machine remove stalls`'),
     );
-    expect(await decoraft('remove-machine stalls')).toMatch(/entities: 1500.*Nothing was changed/s);
+    expect(await decoraft('machine remove stalls')).toMatch(/entities: 1500.*Nothing was changed/s);
     expect(await sell('stalls', 's0')).toBe(2);
-    expect(await decoraft('remove-machine stalls --force')).toContain('Removed.');
+    expect(await decoraft('machine remove stalls --force')).toContain('Removed.');
     for (const id of 'cba') {
       await deploy(id, second);
       await sell('till');
@@ -79,10 +79,10 @@ it(
     expect(await sell('desk')).toBe(4);
     expect(nodes.get('c')?.output).toContain('copying the state of another member');
     expect(nodes.get('a')?.output).not.toContain('copying');
-    const line = `restore backup --to restored --id a --address ${addresses[0]} --app`;
+    const line = `backup restore backup --to restored --id a --address ${addresses[0]} --app`;
     const restore = ['node_modules/@decoraft/cli/dist/main.js', ...line.split(' '), second];
     const { status, stderr } = spawnSync(process.execPath, restore, { cwd: project.root, encoding: 'utf8' });
     expect(status, stderr).toBe(0);
-    expect(await decoraft('remove-machine stalls --reuse')).toContain('starts without data');
+    expect(await decoraft('machine remove stalls --reuse')).toContain('starts without data');
   },
 );

@@ -114,7 +114,7 @@ async function start() {
       return histories.some(({ chains }) => chains.at(-1)!.end.index >= Number(index));
     });
     app ??= await project.bundle('app.ts', 'app');
-    return project.decoraft(`replay backup --app ${app} ${line}`, exitCode);
+    return project.decoraft(`history replay backup --app ${app} ${line}`, exitCode);
   }
   await deploy('first');
   const client = await connect([peers['a']!], { sessionTimeoutMs: 600_000 });

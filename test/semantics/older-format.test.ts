@@ -14,12 +14,12 @@ import { freePeers, until } from '../support/node-process.js';
 const REFUSAL = /has format version \d+, .*`decoraft dump.* with the old version.*`decoraft import`/;
 
 const COMMANDS = [
-  'inspect data',
-  'force-new-cluster data --id a --address host:1',
+  'member inspect data',
+  'member force-new-cluster data --id a --address host:1',
   ...['data', 'archive'].flatMap((from) => [
-    `backups ${from}`,
-    `restore ${from} --to new --id a --address host:1`,
-    `replay ${from} --app app.mjs`,
+    `backup list ${from}`,
+    `backup restore ${from} --to new --id a --address host:1`,
+    `history replay ${from} --app app.mjs`,
     `dump --from ${from} --to new --app app.mjs`,
     `sql select --from ${from} --erasures none --app app.mjs`,
   ]),

@@ -67,7 +67,7 @@ it(
     const follower = cluster.nodes.find(({ id }) => id !== leader.id);
     const backup = join(cluster.directory, 'backup');
     const before = new Map(load.acknowledged);
-    const said = await decoraft('backup', '--addresses', follower?.address ?? '', '--to', backup);
+    const said = await decoraft('backup', 'create', '--addresses', follower?.address ?? '', '--to', backup);
     expect(said).toContain(`by node ${follower?.id}`);
     const during = load.acknowledged.size;
     await until('more writes', () => load.acknowledged.size >= during + WRITES_BEFORE);
@@ -76,7 +76,7 @@ it(
     const restored = await freePeers(['x', 'y', 'z']);
     const [home = '', ...others] = Object.values(restored);
     const directory = join(cluster.directory, 'x');
-    await decoraft('restore', backup, '--to', directory, '--id', 'x', '--address', home);
+    await decoraft('backup', 'restore', backup, '--to', directory, '--id', 'x', '--address', home);
     const nodes = [
       new NodeProcess('x', directory, { x: home }),
       ...['y', 'z'].map((id, at) => {

@@ -103,7 +103,7 @@ export const RULES = {
 
   'machine-removed': log(
     'logs and snapshots contain machines of this class',
-    'Keep the class until `decoraft remove-machine` has deleted them.',
+    'Keep the class until `decoraft machine remove` has deleted them.',
   ),
   'code-not-kept': log(
     'no release has the code that has accepted the old entries',

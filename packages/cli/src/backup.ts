@@ -29,7 +29,7 @@ interface BackupOptions {
   readonly group?: readonly string[];
 }
 
-/** `decoraft backup`: writes a consistent snapshot of a running cluster to a folder. */
+/** `decoraft backup create`: writes a consistent snapshot of a running cluster to a folder. */
 export const backupCommand: CliCommand<BackupOptions> = {
   define: (command) =>
     command
@@ -38,8 +38,8 @@ export const backupCommand: CliCommand<BackupOptions> = {
           'acknowledged before this command started. Any member can serve it; the addresses are tried in ' +
           'order.\n\n' +
           'Each backup needs a folder of its own. It is read back after writing, and Ctrl+C removes a partial ' +
-          'one. With DECORAFT_BACKUP_KEY, it is encrypted. Verify it again with `decoraft backups FOLDER ' +
-          '--verify`, and create a new cluster from it with `decoraft restore`.\n\n' +
+          'one. With DECORAFT_BACKUP_KEY, it is encrypted. Verify it again with `decoraft backup list FOLDER ' +
+          '--verify`, and create a new cluster from it with `decoraft backup restore`.\n\n' +
           `${BACKUP_VARIABLES_HELP}\n\n` +
           `${CREDENTIALS_HELP}\n\n` +
           'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',

@@ -8,8 +8,13 @@ export interface CliCommand<Options = object> {
   define(command: Command, terminal: Terminal): void;
   /** @throws UsageError if the arguments are invalid. */
   run(args: readonly string[], options: Options, terminal: Terminal): Promise<ExitCode>;
-  /** Replaces the usual text of an error. Receives the raw `line`, because parsing may have failed. */
-  formatError?(thrown: unknown, line: readonly string[]): string;
+  /**
+   * Replaces the usual text of an error.
+   *
+   * @param help The command line that shows the help of this command.
+   * @param line The raw arguments, because parsing may have failed.
+   */
+  formatError?(thrown: unknown, help: string, line: readonly string[]): string;
 }
 
 /** Port between commands and the user's terminal. Tests provide their own. */

@@ -25,7 +25,7 @@ interface ForceOptions {
   readonly token?: string;
 }
 
-/** `decoraft force-new-cluster`: recovers from a permanent loss of the majority. */
+/** `decoraft member force-new-cluster`: recovers from a permanent loss of the majority. */
 export const forceNewClusterCommand: CliCommand<ForceOptions> = {
   define: (command) =>
     command
@@ -66,7 +66,7 @@ async function run(
   if (misfit) {
     throw new Error(
       `the parts of a split group cannot continue as they are: ${misfit}. This takes them to states that fit, with your classes:\n\n` +
-        `  npx decoraft restore ${directory} --to NEW_DIR --id ${id} --address ${address}`,
+        `  npx decoraft backup restore ${directory} --to NEW_DIR --id ${id} --address ${address}`,
     );
   }
   const expected = stableHash(plans.map((plan) => plan.token).join()).toString(16);
@@ -112,7 +112,9 @@ function explain(
   if (lost.length > 0) {
     print(`  !! DATA THAT ONLY ${others} HAD IS LOST, including acknowledged commands.`);
     print(`  !! ${others} MUST NEVER BE STARTED AGAIN WITH THEIR DISKS. Delete or disconnect these disks.`);
-    print('  !! A group that is not listed here stays unavailable. If there is one, use `decoraft restore`.');
+    print(
+      '  !! A group that is not listed here stays unavailable. If there is one, use `decoraft backup restore`.',
+    );
     print('  !! If a majority of the members can still be started, start them instead.');
     print('');
     print(
@@ -121,7 +123,9 @@ function explain(
   }
   print('Nothing was changed. To create the new cluster, keep the node stopped and run:');
   print('');
-  print(`  npx decoraft force-new-cluster ${directory} --id ${id} --address ${address} --token ${token}`);
+  print(
+    `  npx decoraft member force-new-cluster ${directory} --id ${id} --address ${address} --token ${token}`,
+  );
 }
 
 async function force(

@@ -1,9 +1,9 @@
 /**
  * # The `decoraft` command line
  *
- * - `main.ts` connects the process to `run.ts`, which loads and runs one command. commander parses the
- *   arguments and writes the help. `command.ts` has the shared types and parsers, and `output.ts` formats
- *   numbers and tables.
+ * - `main.ts` connects the process to `run.ts`, which loads and runs one command of `command-list.ts`.
+ *   commander parses the arguments and writes the help. `command.ts` has the shared types and parsers, and
+ *   `output.ts` formats numbers and tables.
  * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `check.ts`,
  *   `explain.ts`, `simulate.ts`, `inspect.ts`, `backup.ts` and `force-new-cluster.ts`.
  * - `cluster/` has the commands for a running cluster, and `history/` those that read a backup or a log.

@@ -12,14 +12,14 @@ interface InspectOptions {
   readonly json?: true;
 }
 
-/** `decoraft inspect`: shows the contents of a data directory. */
+/** `decoraft member inspect`: shows the contents of a data directory. */
 export const inspectCommand: CliCommand<InspectOptions> = {
   define: (command) =>
     command
       .description(
         'Shows the contents of each group in a data directory: its node and cluster, term and vote, log entries and ' +
           'their terms, segments and snapshots, and any damage. Takes no lock, changes nothing, and also ' +
-          'works while the node runs. For a backup, use `decoraft backups`.\n\n' +
+          'works while the node runs. For a backup, use `decoraft backup list`.\n\n' +
           'By default, checks only the data that a starting node reads. Use ' +
           '--verify to find flipped bits elsewhere.\n\n' +
           'Exits with 0 if no damage was found, 1 if there is damage, 2 if the path is not a data ' +

@@ -5,7 +5,7 @@ import { run } from './run.js';
 /** Returns the cursor to the start of the line and clears the rest of it. */
 const CLEAR_LINE = '\r\u001B[K';
 
-// Ends `decoraft watch … | head`: the console ignores a closed pipe. Shells report SIGPIPE with the same
+// Ends `decoraft machine watch … | head`: the console ignores a closed pipe. Shells report SIGPIPE with the same
 // code.
 process.stdout.on('error', () => process.exit(141));
 

@@ -29,7 +29,7 @@ async function connectTexts(address: string): Promise<ReplicatedMapClient<string
 }
 
 async function restore(workspace: Workspace, address: string, to = 'restored'): Promise<Finished> {
-  return workspace.run('restore', 'backup', '--to', to, '--id', 'r', '--address', address);
+  return workspace.run('backup', 'restore', 'backup', '--to', to, '--id', 'r', '--address', address);
 }
 
 /** Returns the path of the snapshot in a folder, or of its partial file. */
@@ -61,11 +61,11 @@ async function startStallingProxy(target: string, limitBytes: number): Promise<s
   return `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 }
 
-describe('decoraft backup', () => {
+describe('decoraft backup create', () => {
   test('writes a verifiable folder and never overwrites one', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
-    const backup = await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    const backup = await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     expect(backup.errors).toBe('');
     expect(backup.output).toMatch(/^cluster +[0-9a-f]{16}$/m);
     expect(backup.output).toContain(`members  a at ${address}, voter`);
@@ -74,18 +74,18 @@ describe('decoraft backup', () => {
     expect(workspace.list()).toEqual(['a', 'backup']);
 
     const content = readFileSync(findSnapshot(workspace));
-    const again = await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    const again = await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     expect(again.errors).toContain('already exists and will not be overwritten');
     expect(again.code).toBe(1);
     expect(readFileSync(findSnapshot(workspace)).equals(content)).toBe(true);
 
-    const whole = await workspace.run('backups', 'backup', '--verify');
+    const whole = await workspace.run('backup', 'list', 'backup', '--verify');
     expect(backup.output).toMatch(/^made +\d{4}-.* by node a$/m);
     expect(whole.output).toContain('every byte was checked');
     expect(whole.code).toBe(0);
     content[content.length - 5] = 255 - (content[content.length - 5] ?? 0);
     writeFileSync(findSnapshot(workspace), content);
-    const damaged = await workspace.run('backups', 'backup', '--verify', '--json');
+    const damaged = await workspace.run('backup', 'list', 'backup', '--verify', '--json');
     expect(damaged.errors).toContain('.snapshot is damaged');
     expect(damaged.code).toBe(1);
   });
@@ -95,9 +95,9 @@ describe('decoraft backup', () => {
     const { address } = await startFilledNode(workspace);
     vi.stubEnv('DECORAFT_BACKUP_KEY', undefined);
     onTestFinished(() => void vi.unstubAllEnvs());
-    await workspace.run('backup', '--addresses', address, '--to', 'plain');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'plain');
     workspace.write('.env', `DECORAFT_BACKUP_KEY=${'k'.repeat(32)}`);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const isReadable = (folder: string) => readFileSync(findSnapshot(workspace, folder)).includes('key-17');
     expect(['plain', 'backup'].map(isReadable)).toEqual([true, false]);
     expect((await restore(workspace, address)).code).toBe(0);
@@ -113,6 +113,7 @@ describe('decoraft backup', () => {
     const unusedAddress = await findFreeAddress();
     const second = await workspace.run(
       'backup',
+      'create',
       '--addresses',
       `${unusedAddress},${address}`,
       '--to',
@@ -120,7 +121,7 @@ describe('decoraft backup', () => {
     );
     expect(second.output).toContain(`${address} sends all entries up to`);
     expect(second.code).toBe(0);
-    const none = await workspace.run('backup', '--addresses', unusedAddress, '--to', 'other');
+    const none = await workspace.run('backup', 'create', '--addresses', unusedAddress, '--to', 'other');
     expect(none.errors).toContain(`none of ${unusedAddress} served a backup of group main: `);
     expect(none.code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup']);
@@ -134,7 +135,14 @@ describe('decoraft backup', () => {
     );
     await fill(Object.values(peers), 1, 5);
     await Promise.all(nodes.slice(1).map((node) => node.close()));
-    const { code, errors } = await workspace.run('backup', '--addresses', peers.a, '--to', 'backup');
+    const { code, errors } = await workspace.run(
+      'backup',
+      'create',
+      '--addresses',
+      peers.a,
+      '--to',
+      'backup',
+    );
     expect(errors).toMatch(/served a backup of group main: (NoLeader|NotLeader)/);
     expect(code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'b', 'c']);
@@ -150,6 +158,7 @@ describe('decoraft backup', () => {
     await cluster.close();
     const command = workspace.start(
       'backup',
+      'create',
       '--addresses',
       await startStallingProxy(address, 1_000_000),
       '--to',
@@ -176,18 +185,18 @@ describe('decoraft backup', () => {
       ['--addresses', 'one', '--to', 'x'],
       ['--all'],
     ]) {
-      const { code, errors } = await workspace.run('backup', ...args);
-      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft backup --help`/);
+      const { code, errors } = await workspace.run('backup', 'create', ...args);
+      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft backup create --help`/);
       expect(code).toBe(2);
     }
   });
 });
 
-describe('decoraft restore', () => {
+describe('decoraft backup restore', () => {
   test('gives one cluster, also if the empty nodes start before the restored node', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const peers = { r: await findFreeAddress(), b: await findFreeAddress(), c: await findFreeAddress() };
     await restore(workspace, peers.r, 'r');
     for (const id of 'bcr') await startTextNode({ id, dataDir: workspace.path(id), peers });
@@ -197,7 +206,7 @@ describe('decoraft restore', () => {
   test('creates a new cluster with all data, which other nodes can join', { tags: 'slow' }, async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const before = readFileSync(findSnapshot(workspace));
     const newAddress = await findFreeAddress();
     const restored = await restore(workspace, newAddress);
@@ -206,7 +215,7 @@ describe('decoraft restore', () => {
     expect(restored.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup', 'restored']);
     expect(readFileSync(findSnapshot(workspace)).equals(before)).toBe(true);
-    const inspected = await workspace.run('inspect', 'restored', '--verify');
+    const inspected = await workspace.run('member', 'inspect', 'restored', '--verify');
     expect(inspected.output).toContain(`members    r at ${newAddress}, voter`);
     expect(inspected.code).toBe(0);
 
@@ -236,7 +245,7 @@ describe('decoraft restore', () => {
     const events: unknown[] = [];
     const ended = (await client.onChanged('key-3', (change) => events.push(change))).ended;
     await client.set('last', 'before');
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     await client.set('last', 'after');
     await node.close();
     expect((await restore(workspace, address)).code).toBe(0);
@@ -254,7 +263,7 @@ describe('decoraft restore', () => {
   test('refuses a directory that is not empty, and leaves it unchanged', async () => {
     const workspace = new Workspace({ 'used/letter': 'dear' });
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const used = snapshotDirectory(workspace.path('used'));
     const refused = await restore(workspace, address, 'used');
     expect(refused.errors).toContain('used is not empty');
@@ -269,7 +278,7 @@ describe('decoraft restore', () => {
   test('gives each restored cluster its own id and log range', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const results = await Promise.all([restore(workspace, address, 'x'), restore(workspace, address, 'y')]);
     const matches = results.map(({ output }) =>
       /([\d,]+)\n\nRestored \w+ as the new cluster (\w+)\./.exec(output),
@@ -283,7 +292,7 @@ describe('decoraft restore', () => {
   test('removes the partial directory when interrupted while reading or writing', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     for (const interruptedAt of ['reading', 'writing']) {
       const controller = new AbortController();
       const restoring = restoreBackup({
@@ -304,7 +313,7 @@ describe('decoraft restore', () => {
   test('refuses damaged backups and other files without creating a directory', async () => {
     const workspace = new Workspace({ letter: 'DECOBACK' });
     const { address } = await startFilledNode(workspace);
-    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     const content = readFileSync(findSnapshot(workspace));
     const middle = Math.floor(content.length / 2);
     content[middle] = 255 - (content[middle] ?? 0);
@@ -313,9 +322,9 @@ describe('decoraft restore', () => {
     expect(damaged.errors).toMatch(/the checksum of frame \d+ does not match; use another backup/);
     expect(damaged.code).toBe(1);
     const place = ['--to', 'restored', '--id', 'r', '--address', address];
-    const foreign = await workspace.run('restore', 'letter', ...place);
+    const foreign = await workspace.run('backup', 'restore', 'letter', ...place);
     expect(foreign.errors).toMatch(/letter is a file, but a backup is a folder; pass the whole folder/);
-    const missing = await workspace.run('restore', 'nothing', ...place);
+    const missing = await workspace.run('backup', 'restore', 'nothing', ...place);
     expect(missing.errors).toContain('nothing does not exist');
     expect(workspace.list()).toEqual(['a', 'backup', 'letter']);
   });
@@ -330,8 +339,8 @@ describe('decoraft restore', () => {
       ['x', 'y'],
       ['--all'],
     ]) {
-      const { code, errors } = await workspace.run('restore', ...args);
-      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft restore --help`/);
+      const { code, errors } = await workspace.run('backup', 'restore', ...args);
+      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft backup restore --help`/);
       expect(code).toBe(2);
     }
   });

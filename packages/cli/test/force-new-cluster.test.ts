@@ -43,7 +43,7 @@ async function createStoppedCluster(workspace: Workspace): Promise<Readonly<Reco
   return peers;
 }
 
-describe('decoraft force-new-cluster', () => {
+describe('decoraft member force-new-cluster', () => {
   test(
     'explains the consequences, then with the token creates a cluster of the survivor alone',
     { tags: 'slow' },
@@ -51,7 +51,7 @@ describe('decoraft force-new-cluster', () => {
       const workspace = new Workspace();
       const peers = await createStoppedCluster(workspace);
       const address = peers['a'] ?? '';
-      const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
+      const args = ['member', 'force-new-cluster', 'a', '--id', 'a', '--address', address];
 
       const plan = await workspace.run(...args);
       expect({ code: plan.code, errors: plan.errors }).toEqual({ code: 0, errors: '' });
@@ -88,12 +88,20 @@ describe('decoraft force-new-cluster', () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
     const node = await startNodeWithTexts(workspace, 'a', { a: address });
-    const whileRunning = await workspace.run('force-new-cluster', 'a', '--id', 'a', '--address', address);
+    const whileRunning = await workspace.run(
+      'member',
+      'force-new-cluster',
+      'a',
+      '--id',
+      'a',
+      '--address',
+      address,
+    );
     expect(whileRunning.code).toBe(1);
     expect(whileRunning.errors).toContain('Unavailable');
     expect(whileRunning.output).toBe('');
     await node.close();
-    const other = await workspace.run('force-new-cluster', 'a', '--id', 'b', '--address', address);
+    const other = await workspace.run('member', 'force-new-cluster', 'a', '--id', 'b', '--address', address);
     expect(other.code).toBe(1);
     expect(other.errors).toContain("belongs to node 'a'");
   });
@@ -101,7 +109,7 @@ describe('decoraft force-new-cluster', () => {
   test('refuses directories that are not data directories, and leaves them unchanged', async () => {
     const workspace = new Workspace({ 'holiday/photo.txt': 'sea' });
     for (const directory of ['holiday', 'nowhere']) {
-      const args = ['force-new-cluster', directory, '--id', 'a', '--address', 'localhost:2100'];
+      const args = ['member', 'force-new-cluster', directory, '--id', 'a', '--address', 'localhost:2100'];
       const { code, errors } = await workspace.run(...args);
       expect(code).toBe(1);
       expect(errors).toContain(`${directory} is not the data directory of a node`);
@@ -123,13 +131,13 @@ describe('decoraft force-new-cluster', () => {
     [['a', '--id', 'a', '--address', 'x:70000'], "'x:70000' is invalid"],
     [['a', '--id', 'a', '--address', 'x:1', '--force'], '--force'],
   ])('rejects %j', async (args, message) => {
-    const { code, errors } = await new Workspace().run('force-new-cluster', ...args);
+    const { code, errors } = await new Workspace().run('member', 'force-new-cluster', ...args);
     expect(code).toBe(2);
     expect(errors).toContain(message);
   });
 
   test('warns in --help', async () => {
-    const { code, output } = await new Workspace().run('force-new-cluster', '--help');
+    const { code, output } = await new Workspace().run('member', 'force-new-cluster', '--help');
     expect(code).toBe(0);
     expect(output).toContain('lost the majority of its members PERMANENTLY');
   });

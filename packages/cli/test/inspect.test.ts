@@ -57,7 +57,7 @@ interface InspectResult {
 /** Runs `inspect` and checks that it changed no file. */
 async function inspect(workspace: Workspace, ...options: readonly string[]): Promise<InspectResult> {
   const before = snapshotDirectory(workspace.path('a'));
-  const { code, errors, output } = await workspace.run('inspect', 'a', ...options);
+  const { code, errors, output } = await workspace.run('member', 'inspect', 'a', ...options);
   expect(snapshotDirectory(workspace.path('a'))).toEqual(before);
   return { code, text: output + errors };
 }
@@ -79,7 +79,7 @@ async function findOpenSegment(workspace: Workspace): Promise<SegmentJson> {
   return open;
 }
 
-describe('decoraft inspect', () => {
+describe('decoraft member inspect', () => {
   test('describes the directory of a stopped node and changes nothing', async () => {
     const { code, text } = await inspect(copyNodeDirectory());
     expect(text).toMatch(/^node +a$/m);
@@ -124,7 +124,7 @@ describe('decoraft inspect', () => {
     const writing = fill([address], 1, 600).finally(() => (writer.hasFinished = true));
     let inspections = 0;
     while (!writer.hasFinished) {
-      const { code, errors, output } = await workspace.run('inspect', 'a', '--verify');
+      const { code, errors, output } = await workspace.run('member', 'inspect', 'a', '--verify');
       expect(output + errors).toContain(
         `by process ${process.pid} on ${hostname()}, which may have written during this inspection`,
       );
@@ -245,7 +245,7 @@ describe('decoraft inspect', () => {
       'foreign/letter.txt': 'letter.txt',
     };
     for (const [path, reason] of Object.entries(reasons)) {
-      const { code, errors, output } = await workspace.run('inspect', path);
+      const { code, errors, output } = await workspace.run('member', 'inspect', path);
       expect(errors).toContain(reason);
       expect(output).toBe('');
       expect(code).toBe(2);
@@ -275,8 +275,8 @@ describe('decoraft inspect', () => {
   test('rejects invalid arguments', async () => {
     const workspace = new Workspace();
     for (const args of [[], ['a', 'b'], ['a', '--mend']]) {
-      const { code, errors } = await workspace.run('inspect', ...args);
-      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft inspect --help`/);
+      const { code, errors } = await workspace.run('member', 'inspect', ...args);
+      expect(errors).toMatch(/^decoraft: .*\nTry `decoraft member inspect --help`/);
       expect(code).toBe(2);
     }
   });

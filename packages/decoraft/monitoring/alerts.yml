@@ -19,7 +19,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Member {{ $labels.peer }} of group {{ $labels.group }} does not respond to another member.'
-          description: 'Run `decoraft status`. If the member runs, check names, firewalls and the secret: the logs of the others name the reason. If it is gone for good, run `decoraft remove ID`.'
+          description: 'Run `decoraft status`. If the member runs, check names, firewalls and the secret: the logs of the others name the reason. If it is gone for good, run `decoraft member remove ID`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-does-not-respond'
 
       - alert: DecoraftQuorumLost
@@ -29,7 +29,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} reaches no majority of group {{ $labels.group }}.'
-          description: 'If one node reports it, repair the network of that node. If all do, commands fail: start the missing nodes with their disks. Only if those are lost, use `force-new-cluster` or a backup.'
+          description: 'If one node reports it, repair the network of that node. If all do, commands fail: start the missing nodes with their disks. Only if those are lost, use `member force-new-cluster` or a backup.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-cluster-has-no-leader'
 
       - alert: DecoraftNoLeader
@@ -58,7 +58,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Commits of group {{ $labels.group }} on {{ $labels.instance }} are slow.'
-          description: 'A commit needs a disk flush, a round trip and the commands before it. Find the slow one on the dashboard. If only the leader is slow, run `decoraft transfer`.'
+          description: 'A commit needs a disk flush, a round trip and the commands before it. Find the slow one on the dashboard. If only the leader is slow, run `decoraft member transfer`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#all-commands-are-slow'
 
       - alert: DecoraftSlowDisk
@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.method }} has run out of time, memory or stack in group {{ $labels.group }}.'
-          description: 'Run `decoraft faults`, or open Faults in the console, to see the call with its arguments and its stack. The call has changed nothing. Correct the code, and release it.'
+          description: 'Run `decoraft group faults`, or open Faults in the console, to see the call with its arguments and its stack. The call has changed nothing. Correct the code, and release it.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-method-fails-with-resourceexhausted'
 
       - alert: DecoraftCallUndecided
@@ -106,7 +106,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Group {{ $labels.group }} runs no commands until entry {{ $value | printf "%.0f" }} is decided.'
-          description: 'Run `decoraft faults` to see the call with its arguments and its stack. Start the missing nodes with their disks. If that is impossible or does not help, `decoraft skip` says what a skip may lose.'
+          description: 'Run `decoraft group faults` to see the call with its arguments and its stack. Start the missing nodes with their disks. If that is impossible or does not help, `decoraft group skip` says what a skip may lose.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#one-call-blocks-all-commands'
 
       - alert: DecoraftApplyBehind
@@ -234,7 +234,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
-          description: 'Run `decoraft backup`, and repair the scheduled job. Watch its exit code too: nodes cannot tell whether a backup was stored.'
+          description: 'Run `decoraft backup create`, and repair the scheduled job. Watch its exit code too: nodes cannot tell whether a backup was stored.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-scheduled-backup-has-not-run'
 
       - alert: DecoraftBackupBehind
@@ -267,7 +267,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Queue {{ $labels.queue }} has {{ $value }} failed items.'
-          description: 'Read their errors with `decoraft queues NAME failed` or in the console. Remove the cause, then add `--retry`, or `--remove`.'
+          description: 'Read their errors with `decoraft work queues NAME failed` or in the console. Remove the cause, then add `--retry`, or `--remove`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-queue-has-failed-items'
 
       - alert: DecoraftQueueStalled
@@ -276,7 +276,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An item of queue {{ $labels.queue }} has waited for a worker for over 15 minutes.'
-          description: 'Run `decoraft queues NAME`. Without workers, start them. Otherwise add workers, or raise `concurrency`, `maxInFlight` or `rateLimit`.'
+          description: 'Run `decoraft work queues NAME`. Without workers, start them. Otherwise add workers, or raise `concurrency`, `maxInFlight` or `rateLimit`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-queue-does-not-move'
 
       - alert: DecoraftCronFailing
@@ -285,7 +285,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Runs of schedule {{ $labels.schedule }} fail.'
-          description: 'Read the errors with `decoraft cron NAME` or in the console. Remove the cause, then add `--run`: a failed run is not repeated by itself.'
+          description: 'Read the errors with `decoraft work cron NAME` or in the console. Remove the cause, then add `--run`: a failed run is not repeated by itself.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftCronLate
@@ -294,7 +294,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The next run of schedule {{ $labels.schedule }} is over 5 minutes late.'
-          description: 'Run `decoraft cron NAME`. Either the previous run has not ended, or no process schedules the job. If the job is no longer needed, add `--remove`.'
+          description: 'Run `decoraft work cron NAME`. Either the previous run has not ended, or no process schedules the job. If the job is no longer needed, add `--remove`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftCronMissedRuns
@@ -303,7 +303,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Schedule {{ $labels.schedule }} has skipped runs within the last hour.'
-          description: '`decoraft cron NAME` shows the first skipped due time. No process was running, or a run took longer than the interval. Add `--run` if the work is still needed.'
+          description: '`decoraft work cron NAME` shows the first skipped due time. No process was running, or a run took longer than the interval. Add `--run` if the work is still needed.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftSubscriptionBehind
@@ -341,7 +341,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} have failed.'
-          description: 'Run `decoraft messages` to see their errors. Remove the cause, then retry or discard them.'
+          description: 'Run `decoraft work messages` to see their errors. Remove the cause, then retry or discard them.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
 
       - alert: DecoraftMessagesWaiting
@@ -351,7 +351,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} wait.'
-          description: 'Run `decoraft messages` to see what they wait for. They run by themselves when the cause is gone.'
+          description: 'Run `decoraft work messages` to see what they wait for. They run by themselves when the cause is gone.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
 
       - alert: DecoraftMachinePaused
@@ -361,7 +361,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The timers, messages and runs of {{ $labels.machine }} in group {{ $labels.group }} are paused.'
-          description: 'An operator or a restore has paused them. Run `decoraft resume` with the name of the machine when its code and data are right.'
+          description: 'An operator or a restore has paused them. Run `decoraft machine resume` with the name of the machine when its code and data are right.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-machine-is-paused'
 
       - alert: DecoraftWorkflowPaused
@@ -371,7 +371,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Workflow {{ $labels.machine }} has {{ $value }} paused runs.'
-          description: 'Run `decoraft runs list MACHINE --state paused` to see the reasons. After a bug, deploy the correction, and move the runs to it with `decoraft runs upgrade`.'
+          description: 'Run `decoraft work runs list MACHINE --state paused` to see the reasons. After a bug, deploy the correction, and move the runs to it with `decoraft work runs upgrade`.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#runs-of-a-workflow-are-paused'
 
       - alert: DecoraftWorkflowStuck
@@ -381,7 +381,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Workflow {{ $labels.machine }} has {{ $value }} stuck runs.'
-          description: 'Run `decoraft dashboard MACHINE`, or open the console, to see their steps and last failures. Repair the service, and the runs continue by themselves.'
+          description: 'Run `decoraft machine dashboard MACHINE`, or open the console, to see their steps and last failures. Repair the service, and the runs continue by themselves.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#runs-of-a-workflow-are-stuck'
 
       - alert: DecoraftDashboardFailing
@@ -391,5 +391,5 @@ groups:
           severity: warning
         annotations:
           summary: 'The problems and metrics of machine {{ $labels.machine }} are incomplete.'
-          description: '`decoraft dashboard` shows the error. Other alerts may be silent meanwhile. Finish a pending upgrade, or correct the dashboard of the machine.'
+          description: '`decoraft machine dashboard` shows the error. Other alerts may be silent meanwhile. Finish a pending upgrade, or correct the dashboard of the machine.'
           runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-dashboard-fails'

@@ -4,7 +4,7 @@
  *
  * The model takes Raft's guarantees for granted, and otherwise allows more than the product does. Any run may finish or
  * have a fault. A promise that was sent may arrive anywhere at any time. A node may have read any prefix of the
- * committed log, and a deposed leader may act for as long as it likes. `decoraft skip` is left out: it breaks the rules.
+ * committed log, and a deposed leader may act for as long as it likes. `decoraft group skip` is left out: it breaks the rules.
  */
 import { describe, expect, it } from 'vitest';
 

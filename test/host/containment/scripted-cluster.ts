@@ -153,7 +153,7 @@ export class ScriptedCluster {
     });
   }
 
-  /** Decides the call at which the leader is stuck, as `decoraft skip` does. */
+  /** Decides the call at which the leader is stuck, as `decoraft group skip` does. */
   async decide(action: CallDecision['action']): Promise<void> {
     const { cluster } = this;
     const { leader, position } = await this.untilStuck();

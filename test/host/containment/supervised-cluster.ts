@@ -139,7 +139,7 @@ export class SupervisedCluster {
   /** Stops the nodes, and throws unless their backup replays. */
   async assertBackupReplays(): Promise<void> {
     await this.close('SIGTERM');
-    const args = [CLI, 'replay', this.#backup, '--check', '--app', this.#app.program];
+    const args = [CLI, 'history', 'replay', this.#backup, '--check', '--app', this.#app.program];
     const { status, stderr, stdout } = spawnSync(process.execPath, args, {
       cwd: this.#app.project.root,
       encoding: 'utf8',

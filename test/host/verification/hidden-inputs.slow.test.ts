@@ -103,7 +103,7 @@ describe('a payment that an older engine has refused', () => {
     const { decoraft, wallet } = await upgrade({ handOver: false });
     await expect
       .poll(() => decoraft('status', 1))
-      .toMatch(/wallet.pay in entry.*decoraft accept \d+.*Blocked/s);
+      .toMatch(/wallet.pay in entry.*decoraft group accept \d+.*Blocked/s);
     const [command] = /accept \d+/.exec(await decoraft('status', 1))!;
     expect(await decoraft(command, 2)).toContain('nothing was changed');
     expect(await decoraft(`${command} --force`, 0)).toContain('continues with the state of a');

@@ -126,7 +126,7 @@ it('turns the Map of a single machine into entities, and keeps an erased one out
     await decoraft('sql --json', 'select _row as _key, name from depot_items'),
   );
   expect(await decoraft('import shelves.jsonl')).toBe('shelves: 2 created\n');
-  await workspace.run('backup', '--to', 'old');
+  await workspace.run('backup', 'create', '--to', 'old');
   expect(await workspace.run('erase', 'shelves/n', '--force')).toMatchObject({ code: 0, errors: '' });
   expect(await decoraft('sql --from old --csv', 'select _key from shelves')).toBe('_key\ns\n');
   vi.stubEnv('DECORAFT_ADDRESSES', undefined);

@@ -100,7 +100,7 @@ it('a group without its snapshots fails the listing and the restore, unless it i
   const { removeSnapshots, restore, run, workspace } = await createSite();
   await run('first', { main: 1, orders: 777 });
   removeSnapshots('orders');
-  expect(await workspace.run('backups', 'backup')).toMatchObject({
+  expect(await workspace.run('backup', 'list', 'backup')).toMatchObject({
     code: 1,
     errors: expect.stringContaining('no snapshot'),
   });

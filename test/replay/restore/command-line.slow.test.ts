@@ -32,7 +32,7 @@ function createWorkspace(builds: Partial<Record<'node' | 'other', () => object>>
   vi.stubGlobal('createBuild', (name: 'node' | 'other') => (builds[name] ?? createMachines)());
   const run = (...args: string[]) => workspace.run(...args, '--app', 'node.mjs');
   async function replay(...args: string[]): Promise<string[]> {
-    const { code, errors, output } = await run('replay', ...args);
+    const { code, errors, output } = await run('history', 'replay', ...args);
     expect(code, errors).toBe(0);
     return output.trimEnd().split('\n');
   }
@@ -41,7 +41,7 @@ function createWorkspace(builds: Partial<Record<'node' | 'other', () => object>>
 
 const getIndex = (line = ''): string => line.split(' ')[0]!;
 
-describe('decoraft replay', () => {
+describe('decoraft history replay', () => {
   it('lists each command once, with timers and failures, and selects by text, index and time', async () => {
     const { replay } = createWorkspace();
     const all = await replay('backup');
@@ -77,7 +77,7 @@ describe('decoraft replay', () => {
     ]);
     for (const moment of [['--before', '40'], []])
       expect(await replay('backup', ...moment, '--get', 'accounts.getBalance', 'unused')).toEqual(['100']);
-    const command = await run('replay', 'backup', '--get', 'counter.add', '1');
+    const command = await run('history', 'replay', 'backup', '--get', 'counter.add', '1');
     expect(command).toMatchObject({ code: 2, errors: expect.stringContaining('counter.current(): number') });
   });
 
@@ -97,16 +97,16 @@ describe('decoraft replay', () => {
     // No comparison of states is in flight during this call, so its digest covers only its own entry.
     const node = () => createMachines(createCounter((amount, value) => (value === 34 ? 2 : amount)));
     const { run } = createWorkspace({ node });
-    const { code, output } = await run('replay', 'backup', '--against', 'other.mjs');
+    const { code, output } = await run('history', 'replay', 'backup', '--against', 'other.mjs');
     expect(output).toMatch(
       /entry (\d+), in a result.\nThis build:\n {2}\1 .*add\(1\) → 36\nother.mjs:\n {2}\1 .*add\(1\) → 35\n/,
     );
     expect(code).toBe(1);
-    const checked = await run('replay', 'backup', '--check');
+    const checked = await run('history', 'replay', 'backup', '--check');
     expect(checked.errors).toContain(
       `counter.add in ${/entry \d+/.exec(output)![0]} differed from its first run`,
     );
-    const unchecked = await run('replay', 'backup', '--ignore-hashes');
+    const unchecked = await run('history', 'replay', 'backup', '--ignore-hashes');
     expect(unchecked.output).toContain('add(1) → 36');
     expect(unchecked.errors).toContain('Nothing is compared');
     expect(checked.code).toBe(1);
@@ -125,7 +125,13 @@ describe('decoraft replay', () => {
       Object.defineProperty(counter, 'add', { value: addAndCorrupt });
       return build;
     }
-    const { output } = await createWorkspace({ node }).run('replay', 'backup', '--against', 'other.mjs');
+    const { output } = await createWorkspace({ node }).run(
+      'history',
+      'replay',
+      'backup',
+      '--against',
+      'other.mjs',
+    );
     expect(output).toMatch(
       /entry (\d+), in the state of counter.\nThis build:\n(?: {2}\1 .*\n)* {2}\1 .*add\(1\) → 30\n/,
     );
@@ -182,7 +188,7 @@ describe('decoraft replay', () => {
     ]);
     await takeBackup({ from: Object.values(peers), secret, to: workspace.path('single') });
     expect(await replay('single', '--json', '--get', 'rooms.list', 'lobby')).toEqual(['["hello","again"]']);
-    expect((await run('replay', 'single', '--check')).errors).toContain(
+    expect((await run('history', 'replay', 'single', '--check')).errors).toContain(
       'no later snapshot or hash to compare with',
     );
 
@@ -194,7 +200,7 @@ describe('decoraft replay', () => {
     onTestFinished(() => void vi.unstubAllEnvs());
     await replay('a', '--check');
     const place = ['--to', 'restored', '--id', 'r', '--address', 'r:1'];
-    expect((await run('restore', 'a', '--before', getIndex(bad), ...place)).code).toBe(0);
+    expect((await run('backup', 'restore', 'a', '--before', getIndex(bad), ...place)).code).toBe(0);
     expect(await replay('restored', '--json', '--get', 'rooms.list', 'lobby')).toEqual(['["hello"]']);
     expect([snapshotDirectory(dataDir), workspace.list('tmp')]).toEqual([before, ['other']]);
   });
@@ -211,29 +217,32 @@ describe('decoraft replay', () => {
       [['nothing'], 1, 'nothing does not exist'],
     ] as const;
     for (const [args, code, text] of cases)
-      expect(await run('replay', ...args)).toMatchObject({ code, errors: expect.stringContaining(text) });
-    expect((await workspace.run('replay', 'backup')).errors).toContain(
+      expect(await run('history', 'replay', ...args)).toMatchObject({
+        code,
+        errors: expect.stringContaining(text),
+      });
+    expect((await workspace.run('history', 'replay', 'backup')).errors).toContain(
       'src/node.ts does not exist; pass the program',
     );
-    expect((await workspace.run('replay', 'backup', '--app', 'broken.mjs')).errors).toContain(
+    expect((await workspace.run('history', 'replay', 'backup', '--app', 'broken.mjs')).errors).toContain(
       'cannot load broken.mjs: no database',
     );
   });
 });
 
-describe('decoraft backups', () => {
+describe('decoraft backup list', () => {
   it('lists the range of each group, and verifies it', async () => {
     const { run, workspace } = createWorkspace();
-    const { output } = await workspace.run('backups', 'backup');
+    const { output } = await workspace.run('backup', 'list', 'backup');
     expect(output).toMatch(
       /^group +cluster +from +to +entries +snapshots\nmain +\w{16}-\w{8} .* \d+ to \d+ +\d+\norders .*\n$/,
     );
-    const verified = await run('backups', 'backup', '--verify');
+    const verified = await run('backup', 'list', 'backup', '--verify');
     expect(verified.output).toMatch(
       /Verified main, entries .*: \d\d comparisons of hashes.\nVerified orders/,
     );
     expect(verified.code).toBe(0);
-    expect((await workspace.run('backups', 'node_modules/ws')).errors).toContain('has no backup');
+    expect((await workspace.run('backup', 'list', 'node_modules/ws')).errors).toContain('has no backup');
   });
 
   it.each(['snapshot', 'entries'])(
@@ -244,7 +253,7 @@ describe('decoraft backups', () => {
       const content = readFileSync(workspace.path(`backup/${key}`));
       content[content.length - 30]! ^= 1;
       writeFileSync(workspace.path(`backup/${key}`), content);
-      const { code, errors, output } = await run('backups', 'backup', '--verify');
+      const { code, errors, output } = await run('backup', 'list', 'backup', '--verify');
       expect({ code, errors }).toEqual({ code: 1, errors: expect.stringContaining(key) });
       expect(output).toContain('Verified orders');
     },

@@ -35,7 +35,7 @@ it(
       onTestFinished(() => void child.kill('SIGKILL'));
       await expect.poll(async () => (await fetch(`http://${address}/readyz`)).status).toBe(200);
       // The first upload starts a snapshot, which must precede the commands that the drill looks for.
-      await expect.poll(async () => (await workspace.run('backups', 'backup')).code).toBe(0);
+      await expect.poll(async () => (await workspace.run('backup', 'list', 'backup')).code).toBe(0);
       return () => (child.kill('SIGINT'), once(child, 'exit'));
     }
 
@@ -45,7 +45,7 @@ it(
         .slice(2)
         .map((word) => (word === '"$DRAFTS"' ? '' : word));
       // These register tsx in their process.
-      const isAlone = ['replay', 'restore'].includes(args[0]!);
+      const isAlone = ['replay', 'restore'].includes(args[1]!);
       const { code, errors, output } = await (isAlone ? workspace.runAlone(...args) : workspace.run(...args));
       expect(code, `${line}\n${errors}`).toBe(0);
       return output;

@@ -186,7 +186,7 @@ describe('a single backup', { tags: 'long' }, () => {
     expect(await takeBackup({ from: [address], to: workspace.path('backup') })).toMatchObject([
       { group: 'main' },
     ]);
-    expect(await decoraft('backups backup --verify --app app.mjs')).toMatch(
+    expect(await decoraft('backup list backup --verify --app app.mjs')).toMatch(
       /^1: .*lacks groups of the cluster: bank/s,
     );
   });
@@ -194,7 +194,7 @@ describe('a single backup', { tags: 'long' }, () => {
 
 describe('the command line', { tags: 'long' }, () => {
   it('replays all parts in every mode', async () => {
-    const replay = (flags: string) => decoraft(`replay data --app app.mjs ${flags}`);
+    const replay = (flags: string) => decoraft(`history replay data --app app.mjs ${flags}`);
     const listIndexes = async (flags: string) => (await replay(flags)).match(/\d+(?=  20.*wallets\.)/g) ?? [];
     const deposits = await listIndexes('--grep deposit');
     // The history of the child begins with the snapshot of its previous stop, after the second transfer.
@@ -212,20 +212,22 @@ describe('the command line', { tags: 'long' }, () => {
   });
 
   it('inspects all groups', async () => {
-    expect(await decoraft('inspect data')).toMatch(/^0: .*Group bank--2/s);
+    expect(await decoraft('member inspect data')).toMatch(/^0: .*Group bank--2/s);
     workspace.write('data/placed/bank--2/metadata', 'damaged');
-    expect(await decoraft('inspect data')).toMatch(/^1: .*Damaged groups: bank--2/s);
+    expect(await decoraft('member inspect data')).toMatch(/^1: .*Damaged groups: bank--2/s);
   });
 
   it('forces all groups, unless their logs may not fit', async () => {
-    const force = `force-new-cluster data --id a --address ${address}`;
-    const listClusters = async () => (await decoraft('inspect data')).match(/^cluster .*/gm)!;
+    const force = `member force-new-cluster data --id a --address ${address}`;
+    const listClusters = async () => (await decoraft('member inspect data')).match(/^cluster .*/gm)!;
     const before = await listClusters();
     await workspace.runPrinted(await decoraft(force));
     expect((await listClusters()).filter((line) => !before.includes(line))).toHaveLength(3);
     expect(await countTransfers('data')).toBe(4);
     rmSync(workspace.path('data/placed/bank'), { recursive: true });
     cpSync(join(root, 'halfway/placed/bank'), workspace.path('data/placed/bank'), { recursive: true });
-    expect(await decoraft(force)).toMatch(/^1: .*bank--2 may be ahead of bank.*decoraft restore data/s);
+    expect(await decoraft(force)).toMatch(
+      /^1: .*bank--2 may be ahead of bank.*decoraft backup restore data/s,
+    );
   });
 });

@@ -171,7 +171,7 @@ async function addUniqueIndex(load: Load, client: Cluster): Promise<void> {
 async function moveField(): Promise<void> {
   await deploy(5);
   await awaitSwitch(5);
-  await project.decoraft('each issues.moveDue --all --no-wait');
+  await project.decoraft('machine each issues.moveDue --all --no-wait');
   await killLeader();
   await awaitRanges();
 }

@@ -150,7 +150,7 @@ async function deploy(builds: readonly string[], number: number): Promise<void> 
 }
 
 function runs(line: string): Promise<string> {
-  return project.decoraft(`runs ${line} --addresses ${addresses.join()}`);
+  return project.decoraft(`work runs ${line} --addresses ${addresses.join()}`);
 }
 
 /** Deploys the bug and its correction, and follows `docs/operations/runs.md`. */

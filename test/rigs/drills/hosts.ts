@@ -209,13 +209,13 @@ async function measureProbes(nodes: Deployment, role: 'leader' | 'follower'): Pr
 async function backUpAndRestore(nodes: Deployment): Promise<void> {
   const [instance, volume] = [nodes.describe(0), nodes.getVolume(0)];
   const folder = `${volume}.backup`;
-  await run(`npx decoraft backup --addresses ${nodes.addresses.join()} --to ${folder}`);
-  await run(`npx decoraft backups ${folder} --verify`);
+  await run(`npx decoraft backup create --addresses ${nodes.addresses.join()} --to ${folder}`);
+  await run(`npx decoraft backup list ${folder} --verify`);
   await nodes.kill(...nodes.ordinals);
   nodes.wipe(...nodes.ordinals);
   const data = getDataDirectory(instance, volume);
   await run(
-    `npx decoraft restore ${folder} --to ${data} --id ${instance.hostName} --address ${nodes.addresses[0]}`,
+    `npx decoraft backup restore ${folder} --to ${data} --id ${instance.hostName} --address ${nodes.addresses[0]}`,
   );
   nodes.start(...nodes.ordinals.toReversed());
   await nodes.settle();

@@ -53,7 +53,12 @@ test('a user cannot take the last space of single machines from the others', asy
   await ada.run('add', 'x', 50);
   vi.stubEnv('DECORAFT_SECRET', cluster.secret);
   onTestFinished(() => void vi.unstubAllEnvs());
-  const { output } = await new Workspace().run('usage', '--addresses', (await cluster.findLeader()).address);
+  const { output } = await new Workspace().run(
+    'user',
+    'usage',
+    '--addresses',
+    (await cluster.findLeader()).address,
+  );
   expect(output).toMatch(/^PRINCIPAL .*\neve +main +0 +0 +19,9\d\d .*\nada +main +0 +0 +66 /);
   await eve.run('clear');
   await expect.poll(() => eve.run('add', 'x', 5_000).catch(String), POLL).toBeUndefined();

@@ -271,7 +271,13 @@ describe('one user cannot take', () => {
 
     stubEnv('DECORAFT_SECRET', cluster.secret);
     const run = async (...args: string[]) => {
-      const { errors, output } = await new Workspace().run('sessions', ...args, '--addresses', address);
+      const { errors, output } = await new Workspace().run(
+        'user',
+        'sessions',
+        ...args,
+        '--addresses',
+        address,
+      );
       return output + errors;
     };
     expect(await run()).toMatch(/^PRINCIPAL +SESSIONS.*\nmallory +5 .*\nada +1 /);

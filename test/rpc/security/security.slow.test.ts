@@ -403,12 +403,14 @@ it('no call fails during certificate renewals and a rotation of the secret', asy
   await expect(cluster.connect({ secret: cluster.secret })).rejects.toThrow('Unauthenticated');
 });
 
-/** Returns the output of `decoraft replay`. */
+/** Returns the output of `decoraft history replay`. */
 async function listCommands(...args: string[]): Promise<string> {
   vi.stubGlobal('replayedMachines', { vault: new Vault() });
   onTestFinished(() => void vi.unstubAllGlobals());
   const workspace = new Workspace({ 'app.mjs': 'export const machines = globalThis.replayedMachines;' });
-  const { code, errors, output } = await workspace.install().run('replay', ...args, '--app', 'app.mjs');
+  const { code, errors, output } = await workspace
+    .install()
+    .run('history', 'replay', ...args, '--app', 'app.mjs');
   expect(code, errors).toBe(0);
   return output;
 }
@@ -433,7 +435,7 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
   );
   expect(await listCommands(directory, '--who', 'ad')).toBe('');
   expect(statSync(directory).mode & 0o077).toBe(0);
-  const backUp = (to: string) => workspace.run('backup', '--addresses', address, '--to', to);
+  const backUp = (to: string) => workspace.run('backup', 'create', '--addresses', address, '--to', to);
   expect(await backUp('one')).toMatchObject({ code: 0 });
   workspace.write(
     '.env',

@@ -60,7 +60,7 @@ it('the command line reads the key of a backup from .env', async () => {
   onTestFinished(() => void vi.unstubAllGlobals());
   const app = { 'app.mjs': 'export const machines = globalThis.createMachines();' };
   const replay = (files = {}) =>
-    new Workspace({ ...app, ...files }).install().run('replay', to, '--app', 'app.mjs');
+    new Workspace({ ...app, ...files }).install().run('history', 'replay', to, '--app', 'app.mjs');
   expect((await replay()).errors).toContain('set DECORAFT_BACKUP_KEY');
   expect(await replay({ '.env': `DECORAFT_BACKUP_KEY=${key}\n` })).toMatchObject({ code: 0 });
 });

@@ -45,10 +45,10 @@ it(
     const address = cluster.peers['a']!;
     vi.stubEnv('DECORAFT_SECRET', cluster.secret);
     vi.stubEnv('DECORAFT_ADDRESSES', address);
-    expect(await decoraft('create-group tenant-1')).toBe('0: Created the group tenant-1.');
+    expect(await decoraft('group create tenant-1')).toBe('0: Created the group tenant-1.');
     await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual(['tenant-1']);
     await cluster.start('d', { ...placing, peers: await freePeers(['d']), join: [address] });
-    expect(await decoraft('drain a --timeout 100')).toMatch(/^0: .*a is empty/s);
+    expect(await decoraft('member drain a --timeout 100')).toMatch(/^0: .*a is empty/s);
     await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual([]);
     await expect
       .poll(() => decoraft('status'), POLL)
@@ -109,7 +109,7 @@ it(
     vi.stubEnv('DECORAFT_SECRET', cluster.secret);
     vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
     await expect
-      .poll(() => decoraft(`drain ${host} --timeout 1`), POLL)
+      .poll(() => decoraft(`member drain ${host} --timeout 1`), POLL)
       .toMatch(/^1: .*1 group to leave \w: tenant-1 \(no leader\).*declare it in the option groups/s);
   },
 );

@@ -96,11 +96,11 @@ it('names a unique index in the status until its duplicates are resolved', async
 
 it('changes the leader and the members of a secured cluster through one address', async () => {
   const [a, b, c] = await startCluster(['a', 'b', 'c']);
-  await eventually('transfer b --json').toBe('0: {"leader":"b"}');
-  await eventually('transfer').toMatch(/^0: [ac] is the leader/);
-  await eventually('upgrades hold').toMatch(/^0/);
+  await eventually('member transfer b --json').toBe('0: {"leader":"b"}');
+  await eventually('member transfer').toMatch(/^0: [ac] is the leader/);
+  await eventually('machine upgrades hold').toMatch(/^0/);
   await eventually('status --json').toMatch(/^0: {"healthy":true.*"upgradesHeld":true/);
-  await eventually('upgrades release --json').toBe('0: {"upgradesHeld":false}');
+  await eventually('machine upgrades release --json').toBe('0: {"upgradesHeld":false}');
   await expect.poll(() => a?.raft.areUpgradesHeld, PATIENT).toBe(false);
 
   const isSick = vi.spyOn(c!.raft.groupStatus.node!.health, 'isSick', 'get').mockReturnValue(true);
@@ -110,21 +110,23 @@ it('changes the leader and the members of a secured cluster through one address'
   await eventually('status').toContain('survives the failure of 1 more voter');
   await c?.close();
   await eventually('status').toMatch(/^1: .*\nc .*unreachable.*cannot survive a failure.*Degraded/s);
-  await eventually('transfer c').toMatch(/^1: .*choose one of a, b/);
-  await eventually('remove b').toMatch(/^1: .*first repair or remove c, or pass --force/);
-  await eventually('remove x').toMatch(/^1: .*NotFound.*decoraft status/s);
-  await eventually('remove c --json').toBe('0: {"removed":"c"}');
+  await eventually('member transfer c').toMatch(/^1: .*choose one of a, b/);
+  await eventually('member remove b').toMatch(/^1: .*first repair or remove c, or pass --force/);
+  await eventually('member remove x').toMatch(/^1: .*NotFound.*decoraft status/s);
+  await eventually('member remove c --json').toBe('0: {"removed":"c"}');
 
-  await eventually('add c --timeout 0.1').toMatch(/^1: .*start it with an empty directory/s);
+  await eventually('member add c --timeout 0.1').toMatch(/^1: .*start it with an empty directory/s);
   const learner = await startOne({
     id: 'c',
     peers: await freePeers(['c']),
     join: { seeds: [a?.address ?? ''], learner: true, timeoutMs: PATIENT.timeout },
   });
-  await eventually('members').toMatch(/^c +\S+ +learner$/m);
-  await eventually('add c --json').toBe('0: {"added":"c"}');
-  await eventually('members --json').toContain(`{"id":"c","address":"${learner.address}","role":"voter"}`);
-  await eventually('transfer c').toBe('0: c is the leader.');
+  await eventually('member list').toMatch(/^c +\S+ +learner$/m);
+  await eventually('member add c --json').toBe('0: {"added":"c"}');
+  await eventually('member list --json').toContain(
+    `{"id":"c","address":"${learner.address}","role":"voter"}`,
+  );
+  await eventually('member transfer c').toBe('0: c is the leader.');
   await eventually('status').toMatch(/^0: /);
 
   await learner.close();
@@ -135,7 +137,7 @@ it('changes the leader and the members of a secured cluster through one address'
 
 it('gets, calls and watches with the types of the cluster', async () => {
   await startCluster(['a'], { groups: { other: () => ({ machines: { counter: new Counter() } }) } });
-  const watch = start('watch users.onKeyInserted 7 --json');
+  const watch = start('machine watch users.onKeyInserted 7 --json');
   await expect.poll(() => watch.errors.join(), PATIENT).toContain('Watching');
   expect(await decoraft('call users.set 7 1815 --json')).toBe('0: null');
   await eventually('get users.get 7 --json').toBe('0: "1815"');
@@ -153,8 +155,8 @@ it('gets, calls and watches with the types of the cluster', async () => {
     'call counter.add many --group main': 'counter.add(amount: number): number',
     'get users.set a b': 'run `decoraft call users.set`',
     'get users.gte a': 'choose one of:\n  users.get(key: string)',
-    'remove a b': 'too many arguments',
-    'remove --json': `{"error":{"code":"InvalidArgument","message":"missing required argument 'id'"`,
+    'member remove a b': 'too many arguments',
+    'member remove --json': `{"error":{"code":"InvalidArgument","message":"missing required argument 'id'"`,
     'status --addresses=': 'set DECORAFT_ADDRESSES',
   })) {
     await eventually(line).toSatisfy((text: string) => text.startsWith('2: ') && text.includes(message));
@@ -164,14 +166,20 @@ it('gets, calls and watches with the types of the cluster', async () => {
 it('explains missing rights, and changes nothing through the addresses of two clusters', async () => {
   const [a] = await startCluster(['a']);
   const stranger = await startOne({ id: 'x', peers: await freePeers(['x']) });
-  await eventually(`upgrades release --addresses ${a?.address},${stranger.address}`).toMatch(
+  await eventually(`machine upgrades release --addresses ${a?.address},${stranger.address}`).toMatch(
     /^1: .*another cluster/,
   );
   vi.stubEnv('DECORAFT_SECRET', undefined);
   await eventually('status').toMatch(/^1: .*Unauthenticated.*Set DECORAFT_SECRET/s);
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada' }));
   await eventually('status').toMatch(/^0/);
-  for (const line of ['add a', 'remove a', 'transfer', 'upgrades hold', 'get counter.current']) {
+  for (const line of [
+    'member add a',
+    'member remove a',
+    'member transfer',
+    'machine upgrades hold',
+    'get counter.current',
+  ]) {
     await eventually(line).toMatch(/^1: .*PermissionDenied.*required role/s);
   }
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['decoraft:admin'] }));
@@ -204,11 +212,11 @@ it('uploads a backup with its hash, and replaces no object', async () => {
   vi.stubEnv('AWS_ENDPOINT_URL_S3', `http://127.0.0.1:${(store.address() as AddressInfo).port}`);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'key');
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'id');
-  expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^0: .*uploaded and verified/s);
-  expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^1: .*already exists/s);
-  expect(await decoraft('backup --to s3://bucket/../other/a')).toMatch(/^2: .*must be s3:/);
+  expect(await decoraft('backup create --to s3://bucket/db/a#1')).toMatch(/^0: .*uploaded and verified/s);
+  expect(await decoraft('backup create --to s3://bucket/db/a#1')).toMatch(/^1: .*already exists/s);
+  expect(await decoraft('backup create --to s3://bucket/../other/a')).toMatch(/^2: .*must be s3:/);
   expect(bucket.keys(/./)).toEqual([expect.stringMatching(/^db\/a#1\/main\/.*\.snapshot$/)]);
-  expect(await decoraft('backups s3://bucket/db/a#1 --verify')).toMatch(/^0: .*Verified main/s);
+  expect(await decoraft('backup list s3://bucket/db/a#1 --verify')).toMatch(/^0: .*Verified main/s);
 });
 
 it('shows the call for which a restarted node waits, only to administrators, and skips it', async () => {
@@ -234,7 +242,7 @@ it('shows the call for which a restarted node waits, only to administrators, and
   vi.stubEnv('DECORAFT_TOKEN', token);
   await eventually('status').toMatch(/^1: .*Blocked: no command runs until entry \d+/s);
   const { index } = raft.groupStatus.awaitedCall!.position;
-  await eventually('faults').toMatch(/^1: .*PermissionDenied/);
+  await eventually('group faults').toMatch(/^1: .*PermissionDenied/);
   for (const path of ['livez', 'readyz']) {
     const response = await fetch(`http://${address}/${path}`, { headers: { authorization: 'Bearer probe' } });
     expect(response.status).toBe(200);
@@ -243,11 +251,11 @@ it('shows the call for which a restarted node waits, only to administrators, and
   expect(await (await fetch(`http://${address}/readyz`)).text()).toBe('ok\n');
 
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'eve', roles: ['decoraft:admin'] }));
-  await eventually('faults').toMatch(/^1: main waits.*counter.add\(13\).*at recurse/s);
-  await eventually('skip 1 --force').toMatch(/^1: .*does not wait for a decision on entry 1/);
-  await eventually(`skip ${index}`).toMatch(/^2: .*pass --force.*counter.add\(13\).*loses data/s);
-  expect(await decoraft(`skip ${index} --force`)).toMatch(/^0: Skipped.*The group continues/s);
-  await eventually('faults').toMatch(/^0: main: 1 failed call.*counter.add\(13\).*at recurse/s);
+  await eventually('group faults').toMatch(/^1: main waits.*counter.add\(13\).*at recurse/s);
+  await eventually('group skip 1 --force').toMatch(/^1: .*does not wait for a decision on entry 1/);
+  await eventually(`group skip ${index}`).toMatch(/^2: .*pass --force.*counter.add\(13\).*loses data/s);
+  expect(await decoraft(`group skip ${index} --force`)).toMatch(/^0: Skipped.*The group continues/s);
+  await eventually('group faults').toMatch(/^0: main: 1 failed call.*counter.add\(13\).*at recurse/s);
   await eventually('get counter.current').toBe('0: 0');
-  expect(await decoraft(`inspect ${options.dataDir}`)).not.toMatch(/other files.*faults/);
+  expect(await decoraft(`member inspect ${options.dataDir}`)).not.toMatch(/other files.*faults/);
 });

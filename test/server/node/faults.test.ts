@@ -43,7 +43,7 @@ it.for([
       expect(monitor.checkLiveness()).toEqual([]);
       expect(await cluster.during(monitor.checkReadiness())).toEqual([]);
       expect(logged.filter((line) => line.startsWith(id)).join()).toContain(
-        `start a again, or run \`decoraft skip ${index}${flag}\``,
+        `start a again, or run \`decoraft group skip ${index}${flag}\``,
       );
     }
     expect(await cluster.during(admin.listFaults())).toMatchObject({

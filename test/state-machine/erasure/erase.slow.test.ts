@@ -222,11 +222,11 @@ it(
     await town.untilUploaded();
     const run = (line: string) => workspace.run(...line.split(' '), '--app', 'app.mjs');
 
-    expect((await run('replay backup')).errors).toContain('has since been erased');
-    const { output } = await run(`replay backup --keys diaries/ada diaries/grace --before ${before}`);
+    expect((await run('history replay backup')).errors).toContain('has since been erased');
+    const { output } = await run(`history replay backup --keys diaries/ada diaries/grace --before ${before}`);
     expect(output).toContain('kept');
     expect(output).not.toContain('private');
-    const restored = await run('restore file --to b --id b --address 127.0.0.1:1 --erasures backup');
+    const restored = await run('backup restore file --to b --id b --address 127.0.0.1:1 --erasures backup');
     expect(restored.output).toMatch(/erased again: 1\.\nData that was erased after .* may be back/);
   },
 );

@@ -39,7 +39,7 @@ it('the command line shows, retries and discards the messages of all parts', asy
       printOver: undefined,
       untilInterrupted: async () => {},
     };
-    await run(['messages', '--addresses', address, ...args], terminal);
+    await run(['work', 'messages', '--addresses', address, ...args], terminal);
     return output.join('\n');
   }
   const listed = await messages();

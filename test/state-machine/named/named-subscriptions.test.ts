@@ -329,7 +329,7 @@ describe('many subscriptions', () => {
     await cluster.during(subscribe(ledger, 'audit').delete());
     for (let left = 12; left > 0; left--) await book('later');
     expect(Buffer.concat([...view.chunksNow()]).equals(expected)).toBe(true);
-    // As `decoraft replay --check` compares them.
+    // As `decoraft history replay --check` compares them.
     expect(view.hashesNow()).toEqual(
       expect.arrayContaining([...(await hashSnapshot(Readable.from([expected])))]),
     );

@@ -63,7 +63,7 @@ it('the command line shows the lag of a subscription, and deletes it', async () 
   const workspace = new Workspace({ '.env': `DECORAFT_SECRET=${cluster.secret}` });
   const { address } = (await admin.info()).members[0]!;
   const run = async (...args: string[]) =>
-    (await workspace.run('subscriptions', ...args, '--addresses', address)).output;
+    (await workspace.run('work', 'subscriptions', ...args, '--addresses', address)).output;
   expect(await run()).toMatch(/\nbookings +ledger +refuse +0 +2 /);
   expect(await run('bookings', '--delete')).toBe('Deleted bookings.\n');
   expect(await run()).toBe('No named subscriptions.\n');

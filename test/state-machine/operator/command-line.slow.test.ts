@@ -62,7 +62,7 @@ it('only an administrator edits, calls and pauses, and the logs have the name', 
   );
   await client.close();
   await cluster.nodes.get('a')!.close();
-  expect(await decoraft('replay --app app.mjs --who ada', join(cluster.directory, 'a'))).toMatch(
+  expect(await decoraft('history replay --app app.mjs --who ada', join(cluster.directory, 'a'))).toMatch(
     /ada {2}decoraft.operator.edit\(.*bar.*share.*0.*7.*\n.*ada {2}bar.divide\(2\)/,
   );
 });
@@ -70,22 +70,24 @@ it('only an administrator edits, calls and pauses, and the logs have the name', 
 it('pauses a split group, and restores it paused', async () => {
   const node = cluster.nodes.get('a')!;
   await node.splitGroup('boxes');
-  expect(await decoraft('pause')).toContain('or --all');
-  expect(await decoraft('pause box')).toContain('no group runs a machine box;');
-  expect(await decoraft('pause boxes')).toContain('0: Paused until `decoraft resume`: boxes.');
+  expect(await decoraft('machine pause')).toContain('or --all');
+  expect(await decoraft('machine pause box')).toContain('no group runs a machine box;');
+  expect(await decoraft('machine pause boxes')).toContain(
+    '0: Paused until `decoraft machine resume`: boxes.',
+  );
   expect(node.groups.get('main--2')!.replica.pauses.names).toEqual(['boxes']);
-  expect(await decoraft('status')).toContain('boxes is paused; run `decoraft resume boxes`');
-  expect(await decoraft('resume boxes')).toContain('0: Resumed boxes.');
+  expect(await decoraft('status')).toContain('boxes is paused; run `decoraft machine resume boxes`');
+  expect(await decoraft('machine resume boxes')).toContain('0: Resumed boxes.');
   await node.close();
 
-  const restore = `restore --app app.mjs --paused --to new --id a --address ${cluster.peers['a']}`;
+  const restore = `backup restore --app app.mjs --paused --to new --id a --address ${cluster.peers['a']}`;
   expect(await decoraft(restore, join(cluster.directory, 'a'))).toMatch(/^0: .*are paused/s);
   await cluster.start('a', { ...createCode(), dataDir: workspace.path('new') });
   const boxes = BoxClient.entities((await cluster.connect({ token })).client, 'boxes', PATIENT);
   const read = () => Promise.all([STAYS, MOVES].map((key) => boxes.get(key).read()));
   for (const key of [STAYS, MOVES]) await boxes.get(key).tell(key, 'message');
   expect(await read()).toEqual([[], []]);
-  expect(await decoraft('messages')).toContain('an operator has paused its machine');
-  expect(await decoraft('resume --all')).toContain('0: Resumed all machines.');
+  expect(await decoraft('work messages')).toContain('an operator has paused its machine');
+  expect(await decoraft('machine resume --all')).toContain('0: Resumed all machines.');
   await expect.poll(read, POLL).toEqual([['message'], ['message']]);
 });

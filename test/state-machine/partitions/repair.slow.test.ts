@@ -78,9 +78,12 @@ it.for(['before', 'after'])(
     await transfer();
     await untilUploaded();
 
-    const search = 'replay backup --app app.mjs --from accounts@2 --candidate accounts@1 --save plan.json';
+    const search =
+      'history replay backup --app app.mjs --from accounts@2 --candidate accounts@1 --save plan.json';
     expect((await workspace.run(...search.split(' '))).output).toContain('Transactions link 2 keys');
-    expect((await workspace.run('repair', 'plan.json', '--force')).output).toContain('Repaired 4 keys');
+    expect((await workspace.run('history', 'repair', 'plan.json', '--force')).output).toContain(
+      'Repaired 4 keys',
+    );
     await inEachFirm(async (firm) => {
       expect(await account(`${firm}/bob`).read('read')).toMatchObject({ cents: 27, lines: [9, 9, 9] });
       expect(await account(firm).read('read')).toMatchObject({ cents: 3 });

@@ -34,31 +34,33 @@ it('the command line sends a command to a range in all parts, reports its failur
     return `${output.join('\n')} (${exitCode})`;
   }
 
-  expect(await decoraft('each folders.stamp x')).toContain('or pass --all');
-  expect(await decoraft('each folders.stamp x --prefix 7')).toContain('a prefix needs an index');
-  expect(await decoraft('each folders.stamp x --index byParent --prefix "7" --min ["7",10]')).toContain(
-    'The range has reached 90 entities, and has ended without failures. (0)',
-  );
+  expect(await decoraft('machine each folders.stamp x')).toContain('or pass --all');
+  expect(await decoraft('machine each folders.stamp x --prefix 7')).toContain('a prefix needs an index');
+  expect(
+    await decoraft('machine each folders.stamp x --index byParent --prefix "7" --min ["7",10]'),
+  ).toContain('The range has reached 90 entities, and has ended without failures. (0)');
   await folders[0]!.setLocked(true);
-  expect(await decoraft('each folders.stamp y --all')).toMatch(/has 1 failed and 0 waiting .* \(1\)/);
+  expect(await decoraft('machine each folders.stamp y --all')).toMatch(/has 1 failed and 0 waiting .* \(1\)/);
   const stamps = await Promise.all(folders.map(async (folder) => (await folder.read())?.join('')));
   expect(stamps).toEqual(['', ...Array<string>(9).fill('y'), ...Array<string>(90).fill('xy')]);
-  expect(await decoraft('each folders.stamp z --starts-with none')).toContain('without failures. (0)');
-  expect(await decoraft('each folders.remove --index byParent --prefix "7" --min "10"')).toContain(
+  expect(await decoraft('machine each folders.stamp z --starts-with none')).toContain(
+    'without failures. (0)',
+  );
+  expect(await decoraft('machine each folders.remove --index byParent --prefix "7" --min "10"')).toContain(
     'min lies outside of the prefix',
   );
 
-  await decoraft('pause folders');
-  await decoraft('each folders.remove --starts-with f --no-wait');
+  await decoraft('machine pause folders');
+  await decoraft('machine each folders.remove --starts-with f --no-wait');
   await expect
-    .poll(() => decoraft('messages --running'))
+    .poll(() => decoraft('work messages --running'))
     .toMatch(/(folders.remove\(\) for each of {"startsWith":"f"}: 0 reached.*){2}/s);
-  expect(await decoraft('messages --running --discard --command folders.remove')).toContain(
+  expect(await decoraft('work messages --running --discard --command folders.remove')).toContain(
     'Discarded 2 running ranges',
   );
 
-  const cancelled = decoraft('each folders.remove --all');
-  await expect.poll(() => decoraft('messages --running')).toMatch(/(0 reached.*){2}/s);
-  await decoraft('messages --running --discard --command folders.remove');
+  const cancelled = decoraft('machine each folders.remove --all');
+  await expect.poll(() => decoraft('work messages --running')).toMatch(/(0 reached.*){2}/s);
+  await decoraft('work messages --running --discard --command folders.remove');
   expect(await cancelled).toContain('cancelled after it had reached 0 entities. Their changes stay. (1)');
 });

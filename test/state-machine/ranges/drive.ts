@@ -50,7 +50,7 @@ export class Drive {
     part.append({ kind: 'command', origin: part.getOrigin(session), calls }, user);
   }
 
-  /** Sends a range as `decoraft each` does, and returns its chain. */
+  /** Sends a range as `decoraft machine each` does, and returns its chain. */
   stampAsOperator(): number {
     const { root } = this;
     const args = ['folders', operationId('stamp'), ['x'], { index: 'byParent' }];

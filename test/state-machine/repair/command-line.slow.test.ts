@@ -56,7 +56,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
     const { code, errors, output } = await workspace.run(...line.split(' '));
     return `${code}: ${output}${errors}`;
   }
-  const replay = (line: string) => decoraft(`replay backup --app app.mjs ${line}`);
+  const replay = (line: string) => decoraft(`history replay backup --app app.mjs ${line}`);
 
   await account(STAYS).run('deposit', 1);
   await untilUploaded();
@@ -76,19 +76,19 @@ it('an operator lists the victims of a release, and repairs them after a split a
   );
   expect(await replay('--candidate acounts')).toMatch(/^2: .*acounts names none/);
   expect(await replay('--at 2001-01-01T00:00Z --keys @plan.json')).toMatch(/^1: .*before the oldest/);
-  expect(await decoraft('repair plan.json')).toContain(
+  expect(await decoraft('history repair plan.json')).toContain(
     'Add --force to repair 2 keys, and --with-results for 1',
   );
-  expect(await decoraft('repair plan.json --force', [])).toMatch(/^1: .*PermissionDenied/);
+  expect(await decoraft('history repair plan.json --force', [])).toMatch(/^1: .*PermissionDenied/);
 
   await node.splitGroup('accounts');
   await account(MOVES).run('deposit', 3);
-  const first = await decoraft('repair plan.json --force');
+  const first = await decoraft('history repair plan.json --force');
   expect(first).toMatch(
     new RegExp(`^1: Repaired accounts/${STAYS} .*Skipped accounts/${MOVES}: it has changed`, 's'),
   );
   expect(await account('told').read('read')).toMatchObject({ cents: 4 });
-  expect(await decoraft('repair plan.json --force --catch-up --with-results')).toMatch(
+  expect(await decoraft('history repair plan.json --force --catch-up --with-results')).toMatch(
     /^0: .*changed since the plan. The new difference.*Repaired 2 keys, and skipped 0/s,
   );
   expect(await account(MOVES).read('read')).toMatchObject({ cents: 8, lines: [3, 5] });
@@ -99,19 +99,19 @@ it('an operator lists the victims of a release, and repairs them after a split a
   expect(await replay(`--before ${index} --keys accounts/${STAYS} --save undo.json`)).toContain(
     'undoes 1 change',
   );
-  expect(await decoraft('repair undo.json --force')).toMatch(/^0: /);
+  expect(await decoraft('history repair undo.json --force')).toMatch(/^0: /);
   expect(await account(STAYS).read('read')).toMatchObject({ cents: 5 });
 
   await account('manual').run('deposit', 5);
   await replay(`${search} --keys accounts/manual --save manual.json`);
   expect(await decoraft('call accounts.payInterest manual 0 --internal')).toMatch(/^0: /);
-  expect(await decoraft('repair manual.json --force --catch-up --with-results')).toMatch(
+  expect(await decoraft('history repair manual.json --force --catch-up --with-results')).toMatch(
     /^1: .*which the plan lacks/,
   );
   expect(await replay(`${search} --keys accounts/manual --save manual.json`)).toContain(
     'an operator has called accounts.payInterest',
   );
-  expect(await decoraft('repair manual.json --force')).toMatch(/^1: .*it has an intervention/);
+  expect(await decoraft('history repair manual.json --force')).toMatch(/^1: .*it has an intervention/);
 
   // A hold delays commands without failing them, and ends even if its operator never returns.
   const connection = { addresses: [peers['a']!], secret, timeoutMs: 30_000 };
@@ -123,7 +123,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
   expect(await operator.repair(victim.part, { ...repair, seenHash: 'other' })).toMatchObject({
     reason: expect.stringContaining('another state than the plan shows'),
   });
-  expect(await decoraft('repair manual.json --force --with-results')).toMatch(/^0: Repaired/);
+  expect(await decoraft('history repair manual.json --force --with-results')).toMatch(/^0: Repaired/);
   const [part] = [...node.groups].find(([, { replica }]) => replica.split.holdsPartition(STAYS)) ?? ['main'];
   const startMs = performance.now();
   await operator.whileHeld(part, () => account(STAYS).run('deposit', 2));

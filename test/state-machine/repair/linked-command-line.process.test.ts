@@ -90,7 +90,7 @@ it('an operator repairs all sides of the transfers with a wrong fee', { tags: 'l
       const { histories } = await (await openSource(backup)).readHistories('main');
       return histories.some(({ chains }) => chains.at(-1)!.end.index >= Number(index));
     });
-    return project.decoraft(`replay backup --app ${app} ${line}`, exitCode);
+    return project.decoraft(`history replay backup --app ${app} ${line}`, exitCode);
   }
   const [, entry] = /^(\d+) .*accounts\.transfer/m.exec(await replay('--from accounts@2'))!;
   expect(await replay(`--show ${entry}`)).toMatch(/accounts\['bob'\]\.cents: 34.*tills\['fees'\]\.cents: 6/s);
@@ -99,16 +99,18 @@ it('an operator repairs all sides of the transfers with a wrong fee', { tags: 'l
   expect(await replay(`${search} --keys accounts/cy --save plan.json`)).toContain(
     'Transactions link 3 keys, which are only repaired together: accounts/bob, accounts/cy, tills/fees',
   );
-  expect(await project.decoraft('repair plan.json')).toContain('Add --force to repair 3 keys');
+  expect(await project.decoraft('history repair plan.json')).toContain('Add --force to repair 3 keys');
 
   await account('cy').run('deposit', 100);
-  expect(await project.decoraft('repair plan.json --force', 1)).toContain('Repaired 0 keys, and skipped 3');
+  expect(await project.decoraft('history repair plan.json --force', 1)).toContain(
+    'Repaired 0 keys, and skipped 3',
+  );
   expect(await getBalances()).toEqual([60, 24, 105, 11]);
   // This transfer has a victim that the plan lacks.
   await account('cy').run('transfer', 'ada', 20);
 
   expect(await project.decoraft('rollback --force')).toContain('Rolled back');
-  expect(await project.decoraft('repair plan.json --force --catch-up')).toContain('Repaired 4 keys');
+  expect(await project.decoraft('history repair plan.json --force --catch-up')).toContain('Repaired 4 keys');
   expect(await getBalances()).toEqual([79, 28, 89, 4]);
   expect(await replay(search)).toContain('No key differs');
 });

@@ -83,7 +83,7 @@ async function useWorkflows({ client, decoraft }: World): Promise<void> {
   expect((await signups.get('return').result()).map((each) => each.reveal())).toEqual([CARD, API_KEY, CARD]);
   await expect(signups.get('throw').result()).rejects.toThrow('refused [secret]');
   await expect.poll(() => signups.get('crash').status(), POLL).toMatchObject({ state: 'paused' });
-  await expect.poll(() => decoraft('runs show signups retry --step 0'), POLL).toContain('no such card');
+  await expect.poll(() => decoraft('work runs show signups retry --step 0'), POLL).toContain('no such card');
 }
 
 /** Makes the calls of the console's page, and searches the bytes that arrive on its socket. */
@@ -147,20 +147,20 @@ async function followLinks(dashboards: DashboardsClient, machine: string, roots:
 }
 
 async function useCommandLine({ client, decoraft }: World): Promise<void> {
-  await expect.poll(() => decoraft('messages --json'), POLL).toContain('declined [secret]');
+  await expect.poll(() => decoraft('work messages --json'), POLL).toContain('declined [secret]');
   for (const line of [
     'get wallets.read ada',
     'get signups.args return',
-    ...ENDINGS.map((id) => `runs show signups ${id}`),
+    ...ENDINGS.map((id) => `work runs show signups ${id}`),
   ])
     expect(await decoraft(line)).toContain('[secret]');
-  expect(await decoraft('runs list signups --state completed --json')).toContain('return');
-  expect(await decoraft('runs upgrade signups --state paused')).not.toContain('cloned');
+  expect(await decoraft('work runs list signups --state completed --json')).toContain('return');
+  expect(await decoraft('work runs upgrade signups --state paused')).not.toContain('cloned');
   expect(await decoraft(`call --internal --json wallets.decline ada ${MARKER}`)).toContain(
     '"quoted":"[secret]"',
   );
   expect(await decoraft('call wallets.validate ada [secret]')).toContain('only the mask');
-  await decoraft(`runs resolve signups retry --step 0 complete {"$secret":"${MARKER}"} --force`);
+  await decoraft(`work runs resolve signups retry --step 0 complete {"$secret":"${MARKER}"} --force`);
   const [, key] = await CardSignupClient.entities(client, 'signups', PATIENT).get('retry').result();
   expect(key!.reveal()).toBe(MARKER);
 }
@@ -177,7 +177,7 @@ async function exportForCustomer({ decoraft, workspace }: World): Promise<void> 
 async function replayAndRepair({ client, decoraft, whileStopped }: World): Promise<void> {
   await getWallet(client).save({ label: 'mistake', number: new Secret(`wrong ${MARKER}`) });
   await whileStopped(async () => {
-    const replay = (line: string) => decoraft(`replay data --app app.mjs ${line}`.trim());
+    const replay = (line: string) => decoraft(`history replay data --app app.mjs ${line}`.trim());
     const lines = (await replay('')).split('\n');
     const findIndex = (text: string) =>
       Number.parseInt(
@@ -196,10 +196,10 @@ async function replayAndRepair({ client, decoraft, whileStopped }: World): Promi
     const differences = await replay(`--before ${findIndex('mistake')} --keys wallets/ada --save plan.json`);
     expect(differences).toContain('+ this.card.number: [secret]');
     expect(differences).not.toContain('untyped[0]');
-    await decoraft('inspect data --json');
+    await decoraft('member inspect data --json');
   });
   await getWallet(client).read();
-  expect(await decoraft('repair plan.json --force')).toContain('Repaired wallets/ada');
+  expect(await decoraft('history repair plan.json --force')).toContain('Repaired wallets/ada');
   expect((await getWallet(client).read()).number.reveal()).toBe(CARD);
 }
 

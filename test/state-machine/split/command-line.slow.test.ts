@@ -40,13 +40,15 @@ it('splits from the command line, which then shows, calls and backs up the parts
   vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
   await expect.poll(() => decoraft('status')).toMatch(/^0: .*MOVE +DISK.*chat/s);
   expect(await decoraft(`call --group chat rooms.post ${MOVES} before`)).toBe('0: 1');
-  expect(await decoraft('split rooms')).toMatch(/^1: .*2 groups have the entities rooms/);
-  expect(await decoraft('split chat')).toMatch(/^0: .*\nchat holds 50 % of the keys.\nchat--2 holds 50 %/);
+  expect(await decoraft('group split rooms')).toMatch(/^1: .*2 groups have the entities rooms/);
+  expect(await decoraft('group split chat')).toMatch(
+    /^0: .*\nchat holds 50 % of the keys.\nchat--2 holds 50 %/,
+  );
 
   const watched: string[] = [];
   let stop = (): void => undefined;
   const stopped = new Promise<void>((resolve) => (stop = resolve));
-  const watching = decoraft(`watch --group chat rooms.onPosted ${MOVES}`, stopped, watched);
+  const watching = decoraft(`machine watch --group chat rooms.onPosted ${MOVES}`, stopped, watched);
   await expect.poll(() => watched).toHaveLength(1);
   expect(await decoraft(`call --group chat rooms.post ${MOVES} after`)).toBe('0: 2');
   expect(await decoraft(`get --group chat rooms.list ${MOVES} --json`)).toBe('0: ["before","after"]');
@@ -54,30 +56,34 @@ it('splits from the command line, which then shows, calls and backs up the parts
   stop();
   await watching;
 
-  expect(await decoraft('split chat--2 --json')).toMatch(
+  expect(await decoraft('group split chat--2 --json')).toMatch(
     /^0: .*{"split":"chat--2","created":\["chat--3"\]}/s,
   );
-  expect(await decoraft('split main', Promise.resolve())).toMatch(/^1: .*the split continues/s);
+  expect(await decoraft('group split main', Promise.resolve())).toMatch(/^1: .*the split continues/s);
   await expect
     .poll(() => decoraft('status'))
     .toMatch(
       /^0: .*KEYS.*chat .* 50 %.*chat--2 .* 25 %.*main--3 +a +a +- +50 %.*main is split, and holds 0 %/s,
     );
 
-  for (const line of ['status', 'members', 'sessions', 'usage'])
+  for (const line of ['status', 'member list', 'user sessions', 'user usage'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^0: /);
-  for (const line of ['upgrades hold', 'sessions ada --end', 'subscriptions'])
+  for (const line of ['machine upgrades hold', 'user sessions ada --end', 'work subscriptions'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^[12]: .*use the group chat\b/);
   const file = join(cluster.directory, 'file');
-  expect(await decoraft(`backup --group chat --to ${file}`)).toMatch(/^0: .*chat--2.*chat--3/s);
+  expect(await decoraft(`backup create --group chat --to ${file}`)).toMatch(/^0: .*chat--2.*chat--3/s);
 
   vi.stubGlobal('createCode', createCode);
   const workspace = new Workspace({
     'app.mjs': 'export const { machines, groups } = globalThis.createCode();',
   });
   const app = `--app ${workspace.install().path('app.mjs')}`;
-  await expect.poll(() => decoraft(`backups ${backup} --verify ${app}`)).toMatch(/^0: .*Verified main--3/s);
-  expect(await decoraft(`replay ${backup} --group chat--2 --grep post ${app}`)).toMatch(/^0: .*'after'/s);
+  await expect
+    .poll(() => decoraft(`backup list ${backup} --verify ${app}`))
+    .toMatch(/^0: .*Verified main--3/s);
+  expect(await decoraft(`history replay ${backup} --group chat--2 --grep post ${app}`)).toMatch(
+    /^0: .*'after'/s,
+  );
 
   const { client } = await cluster.connect({ secret: cluster.secret });
   const dashboards = new DashboardsClient(client, DASHBOARD_SERVICE);

@@ -60,25 +60,25 @@ it('shows the dead letters of a part, and the age of a part that never uploaded'
   const readAge = async () => JSON.parse((await decoraft('status --json')).slice(3)).backup.ageMs;
   await expect.poll(readAge, { ...POLL, interval: 500 }).toBeGreaterThan(3_000);
   expect(await decoraft('status --group chat--2')).toMatch(/need attention.\n1 dead letter/);
-  expect(await decoraft('messages')).toMatch(/^0: chat--2: 1 dead letter/);
+  expect(await decoraft('work messages')).toMatch(/^0: chat--2: 1 dead letter/);
   expect(await decoraft(`get rooms.list ${MOVES}`)).toBe('0: []');
-  for (const line of ['status', 'members', 'transfer'])
+  for (const line of ['status', 'member list', 'member transfer'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^0: /);
 });
 
 it('holds upgrades and ends sessions in all groups', async () => {
-  await decoraft('upgrades hold');
+  await decoraft('machine upgrades hold');
   expect(await decoraft('status --group chat')).toContain('Upgrades are held');
-  expect(await decoraft('sessions ada')).toContain('(--group chat)');
-  expect(await decoraft('sessions ada --end')).toContain('Ended 1 session');
+  expect(await decoraft('user sessions ada')).toContain('(--group chat)');
+  expect(await decoraft('user sessions ada --end')).toContain('Ended 1 session');
 });
 
 it('lets only an administrator skip an event of a part', async () => {
   const { chat, rooms } = await connectAs('worker', 'decoraft:backend', 'member');
   await new NamedSubscription(rooms, { name: 'posts', events: ['onPosted'], whenFull: 'refuse' }).create();
   await rooms.get(MOVES).post('odd');
-  expect(await decoraft('subscriptions')).toContain('posts (--group chat)');
-  const posts = (flags: string) => decoraft(`subscriptions posts --group chat ${flags}`);
+  expect(await decoraft('work subscriptions')).toContain('posts (--group chat)');
+  const posts = (flags: string) => decoraft(`work subscriptions posts --group chat ${flags}`);
   await expect.poll(() => posts('--oldest'), POLL).toContain(`onPosted ["${MOVES}"]\n"odd"`);
   const position = (await posts('--oldest')).split(' ')[1]!;
   await expect(skipNamedEvent(chat, 'posts', position)).rejects.toThrow('PermissionDenied');

@@ -37,13 +37,13 @@ it('backups and restores contain the rows, and replay shows their changes', asyn
   await node.raft.takeSnapshot();
   await chat.post({ author: 'ann', text: 'second' });
 
-  const [index] = /^\d+/m.exec(await run('replay a --grep second'))!;
-  expect(await run(`replay a --show ${index}`)).toContain(
+  const [index] = /^\d+/m.exec(await run('history replay a --grep second'))!;
+  expect(await run(`history replay a --show ${index}`)).toContain(
     "- chat.messages.size: 1\n+ chat.messages.size: 2\n+ chat.messages[1]: { author: 'ann', text: 'second' }",
   );
   await takeBackup({ from: Object.values(peers), to: project.path('backup') });
-  await run('restore backup --to restored --id r --address r:1');
-  expect(await run('replay restored --json --get chat.by ann')).toContain(
+  await run('backup restore backup --to restored --id r --address r:1');
+  expect(await run('history replay restored --json --get chat.by ann')).toContain(
     JSON.stringify(await chat.by('ann')),
   );
 });

@@ -80,7 +80,7 @@ it('switches to the new name at one entry, and serves both names in all parts', 
 
   const undeclared = createReplica({ ...before(), rooms: undefined, halls: entities(Room) });
   expect(() => undeclared.restore(cluster.getReplica('chat').snapshot())).toThrow(
-    /renamed\(machine, { was: \["rooms","halls"\] }\).*decoraft remove-machine halls/,
+    /renamed\(machine, { was: \["rooms","halls"\] }\).*decoraft machine remove halls/,
   );
 });
 

@@ -189,7 +189,9 @@ it('counts the timers and messages that will become dead letters, in all parts',
 
 it('refuses after a migration, and names the way out', async () => {
   const { rollBack, runAll } = await start(MigratedTill);
-  await expect(rollBack()).rejects.toThrow(/has been migrated since.*decoraft release.*decoraft restore/);
+  await expect(rollBack()).rejects.toThrow(
+    /has been migrated since.*decoraft release.*decoraft backup restore/,
+  );
   expect(await runAll('sell')).toEqual([2, 2, 2]);
 });
 

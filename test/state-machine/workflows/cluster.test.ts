@@ -83,7 +83,7 @@ it('only the leader logs paused runs, and at most ten at a time', async () => {
   expect(lines.filter(([, message]) => String(message).includes('has paused'))).toEqual(
     Array.from({ length: 10 }, (_, id) => [
       'warn',
-      expect.stringMatching(/halls.*decoraft runs list scripts --state paused/),
+      expect.stringMatching(/halls.*decoraft work runs list scripts --state paused/),
       expect.objectContaining({ key: `${id}` }),
     ]),
   );

@@ -45,8 +45,9 @@ const NEXT_STEPS: NextSteps = {
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
   AlreadyExists: 'A unique index has refused the value, and nothing has changed.',
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
-  ResourceExhausted: 'Run `decoraft faults` to see the call with its stack.',
-  Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',
+  ResourceExhausted: 'Run `decoraft group faults` to see the call with its stack.',
+  Unimplemented:
+    'Check --group. `get`, `call` and `machine watch` also need nodes without `reflection: false`.',
   Unauthenticated:
     "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. Start the node with the same secret: `node --env-file=.env` reads it from there. For a node without a secret, remove both, also from .env.",
   PermissionDenied: 'Set DECORAFT_SECRET, or DECORAFT_TOKEN to a token with the required role.',
@@ -84,8 +85,8 @@ export function defineClusterCommand({
       });
       return exitCode ?? EXIT.done;
     },
-    formatError(thrown, line) {
-      const error = describeError(thrown, line, nextSteps);
+    formatError(thrown, help, line) {
+      const error = describeError(thrown, help, nextSteps);
       return line.includes('--json') ? toJson({ error }) : `decoraft: ${error.message}\n${error.next}`;
     },
   };
@@ -114,9 +115,9 @@ export async function withCluster<Result>(
   }
 }
 
-function describeError(thrown: unknown, [name]: readonly string[], nextSteps: NextSteps) {
+function describeError(thrown: unknown, help: string, nextSteps: NextSteps) {
   if (thrown instanceof UsageError) {
-    return { code: 'InvalidArgument', message: thrown.message, next: `Try \`decoraft ${name} --help\`.` };
+    return { code: 'InvalidArgument', message: thrown.message, next: `Try \`${help}\`.` };
   }
   const { code, data, issues, message } = DecoraftError.from(thrown);
   if (isNotReady(thrown)) return { code, message, next: SEE_STATUS, data };

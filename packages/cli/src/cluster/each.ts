@@ -27,7 +27,7 @@ interface StartedRange {
   readonly command: string;
   /** Identifies the range in all parts of the group. */
   readonly chain: number;
-  /** The selection as JSON, as `decoraft messages` shows it. */
+  /** The selection as JSON, as `decoraft work messages` shows it. */
   readonly range: string;
   /** The number of dead letters that earlier calls of the command have left. */
   readonly failedBefore: number;
@@ -36,12 +36,12 @@ interface StartedRange {
 export const eachCommand = defineClusterCommand({
   description:
     'Sends a command, which may be internal, to each entity in a range of keys or of an index, and shows the progress. ' +
-    'The cluster does the work, so it continues after Ctrl+C: cancel it with `decoraft messages --running --discard ' +
+    'The cluster does the work, so it continues after Ctrl+C: cancel it with `decoraft work messages --running --discard ' +
     '--command NAME`. Needs the role decoraft:admin. Exits with 1 if the range is cancelled, or if the command has ' +
     'new failures or waiting messages at the end.',
   nextSteps: {
-    InvalidArgument: 'Try `decoraft each --help`.',
-    Indeterminate: 'The work may have begun. Check with `decoraft messages` before you repeat it.',
+    InvalidArgument: 'Try `decoraft machine each --help`.',
+    Indeterminate: 'The work may have begun. Check with `decoraft work messages` before you repeat it.',
   },
   define: (command) =>
     command
@@ -78,7 +78,7 @@ export const eachCommand = defineClusterCommand({
       const failedBefore = await countMessages(inGroup, { state: 'failed', command: name });
       const chain = Number(await group.command(toEachCall(call, selection), { timeoutMs }));
       if (options['wait']) return follow(inGroup, group, { chain, command: name, range, failedBefore });
-      return report({ range }, ['Started. `decoraft messages --running` shows the progress.']);
+      return report({ range }, ['Started. `decoraft work messages --running` shows the progress.']);
     });
   },
 });
@@ -139,7 +139,7 @@ async function follow(
   const lines = [escapeControls(summaries[state])];
   if (failed + waiting > 0) {
     const rest = `${formatNumber(failed)} failed and ${formatNumber(waiting)} waiting message(s)`;
-    lines.push(`${command} has ${rest}; run \`decoraft messages --command ${command}\`.`);
+    lines.push(`${command} has ${rest}; run \`decoraft work messages --command ${command}\`.`);
   }
   invocation.report({ range, state, reached, failed, waiting }, lines);
   return isClean ? EXIT.done : EXIT.failed;

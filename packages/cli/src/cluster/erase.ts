@@ -104,7 +104,7 @@ function describeData(verb: string, report: DataReport): readonly string[] {
 }
 
 function describeSharedMessages(count: number): string {
-  return `Messages and dead letters that stay, because other receivers need them: ${formatNumber(count)}. See \`decoraft messages\`.`;
+  return `Messages and dead letters that stay, because other receivers need them: ${formatNumber(count)}. See \`decoraft work messages\`.`;
 }
 
 export function describeFailedCleanups(failures: ErasureReport['failedCleanups']): readonly string[] {

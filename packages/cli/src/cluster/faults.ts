@@ -63,13 +63,13 @@ export const skipCommand = defineClusterCommand({
     'may be lost, and changes nothing.',
   define: (command) =>
     command
-      .argument('<index>', 'The entry that `decoraft faults` names.')
+      .argument('<index>', 'The entry that `decoraft group faults` names.')
       .option('--run', 'Run the call without limits instead, if it is only slow.')
       .option('--force', 'Confirms the change.'),
-  nextSteps: { NotFound: 'Check the index and --group with `decoraft faults`.' },
+  nextSteps: { NotFound: 'Check the index and --group with `decoraft group faults`.' },
   run: withAdmin(async (admin, invocation) => {
     const { group = DEFAULT_GROUP, options, positionals } = invocation;
-    const index = parseIndex(positionals[0], 'faults');
+    const index = parseIndex(positionals[0], 'group faults');
     const action = options['run'] ? 'run' : 'skip';
     const { undecided: call } = await admin.listFaults();
     if (call?.position.index !== index)
@@ -91,7 +91,7 @@ export const skipCommand = defineClusterCommand({
         ? [`Skipped the call in entry ${index}.`, ...RISKS.skip]
         : [`Ran the call in entry ${index}.`]),
       next
-        ? `The group now waits for another call, in entry ${next.index}; run \`decoraft faults\`.`
+        ? `The group now waits for another call, in entry ${next.index}; run \`decoraft group faults\`.`
         : 'The group continues.',
     ]);
   }),

@@ -22,7 +22,7 @@ import { createInterruptSignal, Interrupted } from '../output.js';
 import { UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 
-const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'watch' } as const;
+const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'machine watch' } as const;
 
 export const getCommand = defineClusterCommand({
   description: 'Runs a query and prints its result.',

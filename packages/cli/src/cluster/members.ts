@@ -56,10 +56,10 @@ const isSerious = (problem: string): boolean => problem === FAILING_SNAPSHOTS ||
 function listProblems(info: GroupInfo): readonly string[] {
   const { deadLetters, hasFailedEntities, pausedMachines = [], workflowsWithPausedRuns = [] } = info;
   return [
-    ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft messages\`.`] : []),
-    ...pausedMachines.map((name) => `${name} is paused; run \`decoraft resume ${name}\`.`),
+    ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft work messages\`.`] : []),
+    ...pausedMachines.map((name) => `${name} is paused; run \`decoraft machine resume ${name}\`.`),
     ...workflowsWithPausedRuns.map(
-      (name) => `${name} has paused runs; run \`decoraft runs list ${name} --state paused\`.`,
+      (name) => `${name} has paused runs; run \`decoraft work runs list ${name} --state paused\`.`,
     ),
     ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
   ];
@@ -313,12 +313,12 @@ function summarizeProblem({ dispute, leader, members, undecidedIndex }: Status):
   const sickIds = listIds(({ sick }) => sick);
   const unsavedIds = listIds(({ snapshotsFail }) => snapshotsFail);
   if (divergedIds && !members.some(({ state }) => state === 'leader'))
-    return 'Blocked: no leader has the acknowledged state. Start all nodes, and one with the Node.js of the first run. The last resort is `decoraft accept`.';
+    return 'Blocked: no leader has the acknowledged state. Start all nodes, and one with the Node.js of the first run. The last resort is `decoraft group accept`.';
   if (!leader) return 'No leader: commands fail. Start or reconnect a majority of the voters.';
   if (undecidedIndex !== null)
-    return `Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`;
+    return `Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft group faults\`.`;
   if (dispute)
-    return `Degraded: ${dispute.description}. Start all members, or choose a state with \`decoraft accept ${dispute.index} --keep NODE\`.`;
+    return `Degraded: ${dispute.description}. Start all members, or choose a state with \`decoraft group accept ${dispute.index} --keep NODE\`.`;
   if (divergedIds) return `Degraded: the state of ${divergedIds} differs. ${AFTER_DIVERGENCE}`;
   if (sickIds) return `Degraded: the disk of ${sickIds} is full or slow. Repair it, or replace the node.`;
   if (unsavedIds) return `Degraded: on ${unsavedIds}, ${FAILING_SNAPSHOTS}.`;
@@ -326,5 +326,5 @@ function summarizeProblem({ dispute, leader, members, undecidedIndex }: Status):
 }
 
 function describeHold(isHeld: boolean): string {
-  return isHeld ? 'Upgrades are held until `decoraft upgrades release`.' : 'Upgrades are released.';
+  return isHeld ? 'Upgrades are held until `decoraft machine upgrades release`.' : 'Upgrades are released.';
 }

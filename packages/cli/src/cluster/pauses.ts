@@ -10,7 +10,7 @@ type Action = 'pause' | 'resume';
 export const pauseCommand = defineClusterCommand({
   description:
     'Stops the timers, the incoming messages and the runs of a machine, in all groups that have it. They ' +
-    'wait until `decoraft resume`, and none is lost. Clients can still call the machine. Returns when all ' +
+    'wait until `decoraft machine resume`, and none is lost. Clients can still call the machine. Returns when all ' +
     'parts of a split group have stopped.',
   define: addSelection,
   run: (invocation) => change('pause', invocation),
@@ -50,7 +50,7 @@ async function change(action: Action, invocation: Invocation): Promise<ExitCode>
   const list = paused.map((each) => qualify(each.group, each.machine)).join(', ');
   const resumed = `Resumed ${machine ?? 'all machines'}.${list && ` Still paused: ${list}.`}`;
   invocation.report({ paused }, [
-    action === 'pause' ? `Paused until \`decoraft resume\`: ${list}.` : resumed,
+    action === 'pause' ? `Paused until \`decoraft machine resume\`: ${list}.` : resumed,
   ]);
   return EXIT.done;
 }

@@ -88,7 +88,7 @@ export const drainCommand = defineClusterCommand({
       }
     }
     report({ drained: id }, [
-      `${id} is empty. To take it out for good, run \`decoraft remove ${id}\` and stop it.`,
+      `${id} is empty. To take it out for good, run \`decoraft member remove ${id}\` and stop it.`,
     ]);
   }),
 });

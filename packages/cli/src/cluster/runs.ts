@@ -1,5 +1,5 @@
 /**
- * `decoraft runs`. The console shares the pages of a run, and `RunControl`, which selects and changes runs.
+ * `decoraft work runs`. The console shares the pages of a run, and `RunControl`, which selects and changes runs.
  */
 import { Argument, InvalidArgumentError, Option } from 'commander';
 import { type Cluster, DecoraftError } from 'decoraft/client';
@@ -95,10 +95,11 @@ export const runsCommand = defineClusterCommand({
       .option('--after <step>', 'Show the steps after this one.')
       .option('--force', 'Confirms the change.'),
   nextSteps: {
-    NotFound: '`decoraft runs list WORKFLOW` lists the open runs.',
-    InvalidArgument: 'Try `decoraft runs --help`.',
-    CommandRejected: 'The run is unchanged. `decoraft runs show WORKFLOW ID` shows its steps.',
-    Indeterminate: 'The change may have been made. Check with `decoraft runs show` or `decoraft runs list`.',
+    NotFound: '`decoraft work runs list WORKFLOW` lists the open runs.',
+    InvalidArgument: 'Try `decoraft work runs --help`.',
+    CommandRejected: 'The run is unchanged. `decoraft work runs show WORKFLOW ID` shows its steps.',
+    Indeterminate:
+      'The change may have been made. Check with `decoraft work runs show` or `decoraft work runs list`.',
   },
   run(invocation) {
     const [action, workflow, id, ...values] = invocation.positionals as [Action, string, ...string[]];
@@ -134,7 +135,7 @@ function checkUsage(
   if (values.length > 0 && action !== 'resolve' && action !== 'signal')
     throw new UsageError(`${action} takes one ID, but also got ${values.join(' ')}`);
   if ((action === 'restart' || action === 'resolve') && !given.includes('step'))
-    throw new UsageError(`${action} needs --step, with a number from \`decoraft runs show\``);
+    throw new UsageError(`${action} needs --step, with a number from \`decoraft work runs show\``);
   const hasFilter = FILTERS.some((name) => given.includes(name));
   if (id !== undefined && action === 'list') throw new UsageError(`list takes no ID; pass --prefix ${id}`);
   if (id !== undefined && hasFilter) throw new UsageError('pass either an ID or filters');
@@ -197,7 +198,7 @@ async function show(target: Target, id: string): Promise<void> {
     visited.add(group);
     const page = await readPage(target, group, path);
     const next = page.facts[0]?.link?.group;
-    // The names of the page's actions are those of `decoraft dashboard`.
+    // The names of the page's actions are those of `decoraft machine dashboard`.
     if (next === undefined) return printPage(invocation, { ...page, actions: [], tabs: [] }, undefined);
     group = next;
   }

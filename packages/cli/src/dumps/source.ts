@@ -25,7 +25,7 @@ export function addSourceOptions(command: Command): Command {
     .option('--at <time>', 'With --from: the state at this time, such as 2026-03-01T14:30:00Z.', parseTime)
     .option(
       '--cluster <id,…>',
-      'With --from, if several clusters have used it: see `decoraft backups`.',
+      'With --from, if several clusters have used it: see `decoraft backup list`.',
       parseList,
     )
     .option(

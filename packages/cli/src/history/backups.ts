@@ -26,10 +26,10 @@ interface BackupsFlags {
   readonly json?: true;
 }
 
-/** `decoraft backups`: lists and verifies what can be restored. */
+/** `decoraft backup list`: lists and verifies what can be restored. */
 export const backupsCommand = defineHistoryCommand<BackupsFlags>({
   description:
-    'Lists what `decoraft restore` can restore: one line for each range without a gap, by group and cluster. ' +
+    'Lists what `decoraft backup restore` can restore: one line for each range without a gap, by group and cluster. ' +
     'Reads only the names of objects, and needs no key.',
   define: (command) =>
     command

@@ -134,7 +134,7 @@ function withProgress(given: Terminal): Pick<Invocation<object>, 'showProgress' 
 export const UNCOMPARED_RESULTS =
   'Nothing is compared: calls may have other results here than their callers have received.';
 
-/** Whether a chain is one snapshot without entries, as `decoraft backup` writes it. */
+/** Whether a chain is one snapshot without entries, as `decoraft backup create` writes it. */
 export function isOnlySnapshot({ end, starts: [start] }: Chain): boolean {
   return start.open !== undefined && start.index === end.index;
 }
@@ -174,7 +174,7 @@ export function addSelection(command: Command): Command {
     .option('--group <name>', 'The group whose indexes are meant. Default: main.', parseText)
     .option(
       '--cluster <id,…>',
-      'If several clusters have used the location: see `decoraft backups`.',
+      'If several clusters have used the location: see `decoraft backup list`.',
       parseList,
     );
 }

@@ -51,13 +51,13 @@ type Run = Invocation<ReplayFlags> & { readonly program: Program };
 
 const OTHER_TASKS = ['grep', 'who', 'show', 'get', 'check', 'against'];
 
-/** `decoraft replay`: runs a history through the user's classes. */
+/** `decoraft history replay`: runs a history through the user's classes. */
 export const replayCommand = defineHistoryCommand<ReplayFlags>({
   description:
     'Runs the history of all groups through your own classes, in this process, and changes nothing. Lists the ' +
     'commands with index, time, caller, arguments and result, unless an option selects another task. Ends at ' +
     'the latest state, or where --at or --before says. --group selects one group with all its parts.\n\n' +
-    'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js replay SOURCE --show INDEX',
+    'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js history replay SOURCE --show INDEX',
   define: (command) =>
     addSelection(command)
       .option(
@@ -121,7 +121,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
         ).conflicts(OTHER_TASKS),
       )
       .addOption(
-        new Option('--save <file>', 'Write that list as a plan for `decoraft repair`.')
+        new Option('--save <file>', 'Write that list as a plan for `decoraft history repair`.')
           .argParser(parseText)
           .conflicts(OTHER_TASKS),
       ),

@@ -33,7 +33,7 @@ interface RestoreFlags extends Selection {
   readonly paused?: true;
 }
 
-/** `decoraft restore`: creates the first node of a new cluster from a backup. */
+/** `decoraft backup restore`: creates the first node of a new cluster from a backup. */
 export const restoreCommand = defineHistoryCommand<RestoreFlags>({
   description:
     'Creates the data directory of the first node of a NEW cluster, with a new cluster id and all groups of ' +
@@ -41,7 +41,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     'join it with empty directories. The old cluster is not affected and can keep running: members of ' +
     'different clusters ignore each other.\n\n' +
     'The entries after the nearest snapshot run through your classes, which must still have the releases of ' +
-    'that time. A `decoraft backup` of a cluster with one group needs no classes. Other groups than that of ' +
+    'that time. A `decoraft backup create` of a cluster with one group needs no classes. Other groups than that of ' +
     'the entry are restored to just before its time. The parts of a split group return to the latest ' +
     'states that fit together, so that no message between them is lost or repeated.\n\n' +
     'Sessions are not restored, but named subscriptions are: clients of the old cluster get SessionExpired. The log ' +
@@ -65,7 +65,10 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
         parseText,
       )
       .option('--replace', 'The old cluster is gone for good: let its continuous backup expire.')
-      .option('--paused', 'Run no timer, message or service call of a workflow until `decoraft resume`.')
+      .option(
+        '--paused',
+        'Run no timer, message or service call of a workflow until `decoraft machine resume`.',
+      )
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal }) {
     const { cwd, print } = terminal;
@@ -112,7 +115,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       );
     for (const line of describeErasures(erasures)) print(line);
     for (const line of describeFailedCleanups(erasures.failedCleanups)) print(line);
-    if (options.paused) print('Timers, messages and runs are paused until `decoraft resume --all`.');
+    if (options.paused) print('Timers, messages and runs are paused until `decoraft machine resume --all`.');
     print(
       `Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`,
     );

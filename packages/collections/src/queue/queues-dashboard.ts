@@ -226,7 +226,7 @@ async function showQueue(
       command: ['retryFailedUntil', name, nowMs],
       repeats: true,
     });
-  // `decoraft queues mail --remove` must not delete items that it does not name.
+  // `decoraft work queues mail --remove` must not delete items that it does not name.
   if (queue.failed > 0 && selected === 'failed') {
     const warning = `This deletes ${failed} of queue ${name}.`;
     actions.push({

@@ -37,10 +37,10 @@ function WayBack({ group, index, node }: Pick<ViewProps, 'group' | 'node'> & { i
   return (
     <>
       <p>See what this entry changed:</p>
-      <pre class="command">{`npx decoraft replay ${source} --show ${index}`}</pre>
+      <pre class="command">{`npx decoraft history replay ${source} --show ${index}`}</pre>
       <p>Create a new cluster with the state just before it:</p>
       <pre class="command">
-        {`npx decoraft restore ${source} --before ${index} --to restored --id ${quote(node.id)} --address ${quote(address)}`}
+        {`npx decoraft backup restore ${source} --before ${index} --to restored --id ${quote(node.id)} --address ${quote(address)}`}
       </pre>
       {!group.backupUrl && (
         <p class="muted">

@@ -63,7 +63,7 @@ export function Placement({ cluster }: Pick<ViewProps, 'cluster'>) {
             ['Commands/s', 'number medium', (group) => formatNumber(Math.round(group.commandsPerSecond))],
           ]}
         >
-          There are none yet. Run <code>decoraft create-group NAME</code>.
+          There are none yet. Run <code>decoraft group create NAME</code>.
         </Table>
         {shareOfMain && <p>{`main is split, and holds ${shareOfMain} of its keys itself.`}</p>}
       </section>

@@ -11,7 +11,7 @@ import { listSegmentsSince } from './resume.js';
 
 interface Summary {
   readonly history: History;
-  /** The disks that the newest objects name. Empty if they are unreadable, or from `decoraft backup`. */
+  /** The disks that the newest objects name. Empty if they are unreadable, or from `decoraft backup create`. */
   readonly mainDisks: readonly number[];
   readonly endMs: number;
 }

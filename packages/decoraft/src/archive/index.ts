@@ -12,7 +12,7 @@
  *   `audit.ts` detects losses, and `retention.ts` deletes old chains, `ancestors.ts` those from before a
  *   restore.
  * - `erasure-records.ts` keeps the hashes of erased data, for restores.
- * - `new-archive.ts` writes an archive with one snapshot per group, for `decoraft backup`.
+ * - `new-archive.ts` writes an archive with one snapshot per group, for `decoraft backup create`.
  *
  * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so
  * uploads of two leaders may overlap.

@@ -70,7 +70,7 @@ export interface CallsDiffered {
 
 /** The latest difference between the state of a node and that of its group. */
 export interface Divergence {
-  /** The entry that `decoraft accept` takes. */
+  /** The entry that `decoraft group accept` takes. */
   readonly index: number;
   /** Names the entries and methods. Every client may read it, so it has no keys and no arguments. */
   readonly description: string;
@@ -82,7 +82,7 @@ export interface Divergence {
 
 /** States differ although the calls have agreed, and no majority says which one is right. */
 export interface Dispute {
-  /** The entry that `decoraft accept` takes. */
+  /** The entry that `decoraft group accept` takes. */
   readonly index: number;
   /** Names the machine and the nodes. */
   readonly description: string;
@@ -108,5 +108,7 @@ export function describeDifferingCalls(calls: CallsDiffered): string {
 
 /** Returns the command line that lets a group continue although none of its members has the acknowledged state. */
 export function formatAcceptCommand(group: string, index: number): string {
-  return group === DEFAULT_GROUP ? `decoraft accept ${index}` : `decoraft accept ${index} --group ${group}`;
+  return group === DEFAULT_GROUP
+    ? `decoraft group accept ${index}`
+    : `decoraft group accept ${index} --group ${group}`;
 }

@@ -85,7 +85,9 @@ export function getCulprit({ argumentsHash, key, method, user }: CallIdentity): 
 
 /** Returns the command line that skips the {@link UndecidedCall} in an entry. */
 export function formatSkipCommand(group: string, index: number): string {
-  return group === DEFAULT_GROUP ? `decoraft skip ${index}` : `decoraft skip ${index} --group ${group}`;
+  return group === DEFAULT_GROUP
+    ? `decoraft group skip ${index}`
+    : `decoraft group skip ${index} --group ${group}`;
 }
 
 /** Says why a group waits, and what to do. Every client may read this text, so it has no arguments and no stack. */

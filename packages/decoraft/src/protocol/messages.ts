@@ -81,7 +81,7 @@ export interface MessageList {
   readonly records: readonly MessageRecord[];
 }
 
-/** The state of a range of `decoraft each` in one part of a group. */
+/** The state of a range of `decoraft machine each` in one part of a group. */
 export interface RangeProgress {
   /** A `failed` range is a dead letter. A `finished` range has sent all its messages, which may still fail. */
   readonly state: 'running' | 'failed' | 'finished' | 'cancelled';

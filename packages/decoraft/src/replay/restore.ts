@@ -48,7 +48,7 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   /** Groups to leave out with all their parts, such as those created after the moment. They start empty. */
   readonly skip?: readonly string[] | undefined;
   /**
-   * Pauses the timers, messages and runs of all machines, until `ClusterAdmin.resume` or `decoraft resume`.
+   * Pauses the timers, messages and runs of all machines, until `ClusterAdmin.resume` or `decoraft machine resume`.
    */
   readonly paused?: boolean | undefined;
   /**

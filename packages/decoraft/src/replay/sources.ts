@@ -56,7 +56,7 @@ export interface SourceOptions {
 export interface Selection extends Moment {
   /** The group whose index `before` is; `main` by default. */
   readonly group?: string | undefined;
-  /** IDs from `decoraft backups`, at most one per group. Needed if several clusters could be meant. */
+  /** IDs from `decoraft backup list`, at most one per group. Needed if several clusters could be meant. */
   readonly cluster?: readonly string[] | undefined;
 }
 

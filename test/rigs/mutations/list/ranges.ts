@@ -143,7 +143,7 @@ export const RANGES: readonly Mutation[] = [
     replace: "return '';",
   },
   {
-    name: 'ranges: `decoraft each` succeeds after a cancellation',
+    name: 'ranges: `decoraft machine each` succeeds after a cancellation',
     test: 'test/state-machine/ranges/command-line.process.test.ts',
     file: 'packages/cli/src/cluster/each.ts',
     find: "state === 'finished' && ",

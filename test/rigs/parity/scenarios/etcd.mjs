@@ -145,7 +145,7 @@ export const scenarios = [
     both: ['a', 'resigns', 'b'],
   },
   {
-    rows: ['etcdctl member | Members', 'etcdctl snapshot save | decoraft backup'],
+    rows: ['etcdctl member | Members', 'etcdctl snapshot save | decoraft backup create'],
     async theirs({ etcdctl, world }) {
       await etcdctl('snapshot', 'save', 'backup');
       const members = await etcdctl('member', 'list');
@@ -155,9 +155,9 @@ export const scenarios = [
       };
     },
     async ours({ world }) {
-      await world.decoraft('backup', '--to', 'backup');
-      const members = await world.decoraft('members');
-      const verified = await world.run(process.execPath, CLI, 'backups', 'backup', '--verify');
+      await world.decoraft('backup', 'create', '--to', 'backup');
+      const members = await world.decoraft('member', 'list');
+      const verified = await world.run(process.execPath, CLI, 'backup', 'list', 'backup', '--verify');
       return {
         isListed: members.includes(await world.getAddress('node')),
         isSaved: verified.includes('Verified main'),

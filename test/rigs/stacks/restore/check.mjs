@@ -51,15 +51,16 @@ void test('a history that is four times the heap is replayed, verified and resto
   await node.close();
 
   const place = ['--to', join(directory, 'restored'), '--id', 'r', '--address', peers.a];
-  for (const [command, ...args] of [
-    ['replay', '--check'],
-    ['backups', '--verify'],
-    ['restore', ...place],
+  for (const [parent, command, ...args] of [
+    ['history', 'replay', '--check'],
+    ['backup', 'list', '--verify'],
+    ['backup', 'restore', ...place],
   ]) {
     const startedMs = performance.now();
     const { stdout } = await run([
       `--max-old-space-size=${HEAP_MEBIBYTES}`,
       BIN,
+      parent,
       command,
       backup,
       ...args,
@@ -70,8 +71,27 @@ void test('a history that is four times the heap is replayed, verified and resto
 });
 
 void test('a debugger pauses before the chosen entry, and at a breakpoint in the TypeScript class', async (context) => {
-  const { stdout } = await run([BIN, 'replay', backup, '--from', counterTime, '--grep', 'add(41)', ...APP]);
-  const args = ['--inspect-brk=127.0.0.1:0', BIN, 'replay', backup, '--show', stdout.split(' ')[0], ...APP];
+  const { stdout } = await run([
+    BIN,
+    'history',
+    'replay',
+    backup,
+    '--from',
+    counterTime,
+    '--grep',
+    'add(41)',
+    ...APP,
+  ]);
+  const args = [
+    '--inspect-brk=127.0.0.1:0',
+    BIN,
+    'history',
+    'replay',
+    backup,
+    '--show',
+    stdout.split(' ')[0],
+    ...APP,
+  ];
   const child = spawn(process.execPath, args, { cwd: ROOT });
   context.after(() => child.kill('SIGKILL'));
   let output = '';

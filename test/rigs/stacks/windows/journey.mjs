@@ -78,15 +78,15 @@ void test('a node in production locks its directory, and is backed up, dumped an
   await node.waitFor(/listening on/);
   await npm('run client');
   await startNode('data/first', b).waitFor(/is in use by/);
-  await decoraft('backup', '--addresses', a, '--to', resolve('backup'));
+  await decoraft('backup', 'create', '--addresses', a, '--to', resolve('backup'));
   mkdirSync('dump');
   await decoraft('dump', '--addresses', a, '--to', 'dump');
   assert.match(readFileSync('dump/store.jsonl', 'utf8'), /HELLO/);
   await node.kill();
 
-  await decoraft('inspect', 'data/first');
-  await decoraft('replay', 'backups', '--check');
-  await decoraft('restore', 'backup', '--to', join('data', 'second'), '--id', 'a', '--address', a);
+  await decoraft('member', 'inspect', 'data/first');
+  await decoraft('history', 'replay', 'backups', '--check');
+  await decoraft('backup', 'restore', 'backup', '--to', join('data', 'second'), '--id', 'a', '--address', a);
   const restored = startNode('data/second', a);
   await restored.waitFor(/listening on/);
   assert.match(await npm('run client'), /previous: HELLO/);

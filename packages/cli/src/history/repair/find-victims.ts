@@ -1,4 +1,4 @@
-/** `decoraft replay --candidate` and `--keys`. */
+/** `decoraft history replay --candidate` and `--keys`. */
 import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/internal/protocol';
 import type { Chain, CorrectedReplay, Program } from 'decoraft/internal/replay';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
@@ -54,7 +54,9 @@ export async function findVictims(invocation: Invocation<VictimFlags>): Promise<
   if (save === undefined) return victims.length > 0 ? EXIT.failed : EXIT.done;
   writePlan(resolveArgument(terminal.cwd, save), { source, app, cluster, candidate, groups });
   const flags = candidate ? '--force --catch-up' : '--force';
-  printSummary(`Saved the list. \`decoraft repair ${save}\` previews the repair; add ${flags} to apply it.`);
+  printSummary(
+    `Saved the list. \`decoraft history repair ${save}\` previews the repair; add ${flags} to apply it.`,
+  );
   return EXIT.done;
 }
 

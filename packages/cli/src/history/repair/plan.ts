@@ -1,5 +1,5 @@
 /**
- * The file through which `decoraft replay` passes its list to `decoraft repair`: exactly what the operator
+ * The file through which `decoraft history replay` passes its list to `decoraft history repair`: exactly what the operator
  * has seen.
  */
 import { getErrorMessage } from 'decoraft/internal/base';
@@ -7,7 +7,7 @@ import type { CandidateCode } from 'decoraft/internal/replay';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { UsageError } from '../../command.js';
 
-const FORMAT = 'decoraft repair plan 1';
+const FORMAT = 'decoraft history repair plan 1';
 
 /** A key whose state or results differ. */
 export interface Victim {
@@ -25,7 +25,7 @@ export interface Victim {
   readonly obstacle?: string | undefined;
   /** Equal for the keys that transactions have changed together. All of those are repaired in one entry, or none. */
   readonly linkedSet?: string | undefined;
-  /** Set by `decoraft repair`. */
+  /** Set by `decoraft history repair`. */
   isDone?: true;
 }
 
@@ -79,6 +79,6 @@ export function readPlan(path: string): Plan {
     return plan;
   } catch (cause) {
     const problem = `cannot read the plan ${path}: ${getErrorMessage(cause)}`;
-    throw new UsageError(`${problem}; write one with \`decoraft replay --save\``, { cause });
+    throw new UsageError(`${problem}; write one with \`decoraft history replay --save\``, { cause });
   }
 }

@@ -10,15 +10,15 @@ import { groupLinked, needsDecision, type Plan, readPlan, type Victim, writePlan
 import { formatName, formatVictim, formatVictims, toRecord } from './victims.js';
 import { resolveArgument } from '../../paths.js';
 
-/** `decoraft repair`: applies the plan of a replay to the running cluster. */
+/** `decoraft history repair`: applies the plan of a replay to the running cluster. */
 export const repairCommand = defineClusterCommand({
   description:
-    'Replaces the entities that `decoraft replay --save` has listed, with their tables, indexes and timers. ' +
+    'Replaces the entities that `decoraft history replay --save` has listed, with their tables, indexes and timers. ' +
     'Without --force, only shows the differences. Skips each key that has changed since the list was made, ' +
     'so it is safe to repeat. Sends no message and no event. Needs the role decoraft:admin. Exits with 1 if a key is left.',
   define: (command) =>
     command
-      .argument('<plan>', 'The file of `decoraft replay --save`.')
+      .argument('<plan>', 'The file of `decoraft history replay --save`.')
       .option('--force', 'Change the entities.')
       .option(
         '--with-results',

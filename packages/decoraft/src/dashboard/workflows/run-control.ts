@@ -1,5 +1,5 @@
 /**
- * Finds and changes runs, for the console and for `decoraft runs`. This is client code: it only calls the
+ * Finds and changes runs, for the console and for `decoraft work runs`. This is client code: it only calls the
  * indexes and commands of `Workflow`. So it covers all parts of a split group, and survives a change of the
  * leader.
  */

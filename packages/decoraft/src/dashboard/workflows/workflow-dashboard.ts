@@ -206,7 +206,7 @@ function describeCap(count: number | undefined): string | undefined {
 function describeProblem({ pause, release, steps }: Journal, nowMs: number): string {
   if (pause) return `Paused on release ${release}: ${pause.reason}`;
   const step = steps.filter(isPending).find((pending) => getStuckMs(pending) <= nowMs);
-  if (!step) return 'Stuck between two steps: its message has not run; see `decoraft messages`';
+  if (!step) return 'Stuck between two steps: its message has not run; see `decoraft work messages`';
   const summary = `Stuck at ${step.name} for ${formatDuration(nowMs - step.startedMs)}`;
   return step.lastFailure ? `${summary}: ${step.lastFailure}` : summary;
 }

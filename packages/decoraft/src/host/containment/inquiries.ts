@@ -144,7 +144,7 @@ export class Inquiries {
     }
     throw new DecoraftError(
       'NotFound',
-      `the leader waits for no call of entry ${index}; \`decoraft faults\` shows what it waits for`,
+      `the leader waits for no call of entry ${index}; \`decoraft group faults\` shows what it waits for`,
     );
   }
 

@@ -180,7 +180,8 @@ export class MachineUpgradeCoordinator implements Duty {
       if (!node.replica.machines.activations.isHeld) return [];
       return {
         what: `an operator to allow ${subject}`,
-        details: 'all members can run it; run `decoraft upgrades release`, or call raft.releaseUpgrades()',
+        details:
+          'all members can run it; run `decoraft machine upgrades release`, or call raft.releaseUpgrades()',
       };
     });
   }

@@ -88,7 +88,7 @@ export class SwitchWait implements Duty {
     logger.log(
       'warn',
       `the group has not switched to this build within ${MAX_WAIT_MS / 1_000} s, so timers and messages ` +
-        'continue with the previous release; start all members, or run `decoraft pause`',
+        'continue with the previous release; start all members, or run `decoraft machine pause`',
     );
   }
 

@@ -89,7 +89,7 @@ export class EffectHandler {
   #logPause({ key, machine, reason }: RunPaused): void {
     if (!this.#parts.node.isLeader) return;
     // A user chooses the ID of a run, so the ID must not be in a command that an operator pastes into a shell.
-    const message = `a run of ${machine} has paused: ${reason}; run \`npx decoraft runs list ${machine} --state paused\``;
+    const message = `a run of ${machine} has paused: ${reason}; run \`npx decoraft work runs list ${machine} --state paused\``;
     this.#pauseLogger.logOnce(`${machine}/${key}: ${reason}`, 'warn', message, { machine, key });
   }
 

@@ -1,4 +1,4 @@
-/** `decoraft accept`: an operator decides which state the group keeps. */
+/** `decoraft group accept`: an operator decides which state the group keeps. */
 import { createRefusal, DecoraftError } from '../../base/index.js';
 import { type AcceptRequest, type Divergence, getNodeName, groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';

@@ -18,7 +18,7 @@ import type { RaftNode } from '../node/raft-node.js';
 const MAX_HOLD_MS = 1_000;
 const DIFFERS =
   'the cluster has another state than the plan shows, although no command has changed it; ' +
-  'make a new plan, and if this remains, check your build with `decoraft replay --check`';
+  'make a new plan, and if this remains, check your build with `decoraft history replay --check`';
 
 /**
  * Logs the repairs of an operator.

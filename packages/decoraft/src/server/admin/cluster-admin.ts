@@ -275,7 +275,7 @@ export class ClusterAdmin {
   }
 
   /**
-   * Returns the state of a range of `decoraft each`, or `undefined` if this part of the group has no record of it.
+   * Returns the state of a range of `decoraft machine each`, or `undefined` if this part of the group has no record of it.
    *
    * @internal
    */
@@ -521,7 +521,7 @@ function assertMajorityRemains({ nodes, view }: ClusterSurvey, id: string): void
   if (remaining.length === voters.length || down.length === 0 || 2 * down.length < remaining.length) return;
   throw new DecoraftError(
     'InvalidArgument',
-    `without ${id}, no majority of the voters would work; first repair or remove ${down.join(', ')}, or pass --force to \`decoraft remove\``,
+    `without ${id}, no majority of the voters would work; first repair or remove ${down.join(', ')}, or pass --force to \`decoraft member remove\``,
   );
 }
 

@@ -24,7 +24,7 @@ import { ClusterAdmin, type ClusterAdminOptions } from './cluster-admin.js';
 
 type Options = ClusterAdminOptions & { readonly timeoutMs: number };
 
-/** The requests of `decoraft repair` to the parts of one group. They need the role `decoraft:admin`. */
+/** The requests of `decoraft history repair` to the parts of one group. They need the role `decoraft:admin`. */
 export class RepairClient {
   readonly #options: Options;
   readonly #channels: ChannelPool;

@@ -29,7 +29,7 @@ const NO_TARGETS = { entities: [], shared: [], keepsParents: false, timeMs: unde
 const ALWAYS_UNKNOWN = [
   'Values that your code has copied into other entities or runs, such as a name in the inbox of another user.',
   'Copies outside of the cluster: services that runs have called, the Files service, process logs and traces.',
-  'Results of `decoraft backup` and `decoraft dump`, repair plans, and the disks of nodes that are stopped or removed.',
+  'Results of `decoraft backup create` and `decoraft dump`, repair plans, and the disks of nodes that are stopped or removed.',
 ];
 
 interface EraserOptions {

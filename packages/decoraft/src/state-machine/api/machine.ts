@@ -504,7 +504,7 @@ export abstract class StateMachine {
    *
    * A message runs exactly once. While a limit, a machine that is not active yet or a failed migration
    * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
-   * dead letter, which `decoraft messages` retries or discards.
+   * dead letter, which `decoraft work messages` retries or discards.
    *
    * @param type The class of the receiver. It only provides its name, and the names and types of its commands.
    * @param address The key of the receiver, if it is an entity. For a class that states no name, such as a
@@ -526,7 +526,7 @@ export abstract class StateMachine {
   /**
    * Sends a message to each entity in a range of an index or of keys, however many they are. The work begins after
    * this command has succeeded, and continues in the background: through restarts, in all parts of a split group, and
-   * also if this entity is destroyed. `decoraft messages` shows its progress, and cancels it.
+   * also if this entity is destroyed. `decoraft work messages` shows its progress, and cancels it.
    *
    * Each entity runs the command as a message of its own: see {@link send}. So **no roles and no {@link access} are
    * checked**, and an error becomes a dead letter while the other entities continue. That command may use `sendEach` too.

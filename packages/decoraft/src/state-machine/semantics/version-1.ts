@@ -123,7 +123,7 @@ export const VERSION_1 = {
     maxBatchArgumentBytes: KIB,
     /** Ranges wait while this part of the limit `messages` is on its way to other parts of a split group. */
     outgoingFraction: 0.05,
-    /** A group keeps the results of this many ranges of operators, for `decoraft each`. */
+    /** A group keeps the results of this many ranges of operators, for `decoraft machine each`. */
     maxEnded: 100,
   },
 

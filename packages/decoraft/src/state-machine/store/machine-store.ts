@@ -27,7 +27,7 @@ import { BLOCKED, GARBAGE, isOwner, readEntityKey } from './keys.js';
 import { createSummary, getConstruction } from './summary.js';
 
 export interface RowListeners {
-  /** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
+  /** Called before the change of a row is stored, so that `decoraft history replay` can read the old value. Must not throw. */
   beforeRowChange: ((machine: RegisteredMachine, table: string, key: OrderedKey) => void) | undefined;
 }
 

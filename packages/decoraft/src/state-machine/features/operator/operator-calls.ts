@@ -244,7 +244,7 @@ export class OperatorCalls implements Feature {
     return decodeCall('cmd', TABLE, call, { codec: this.#core.codec });
   }
 
-  /** Leaves out values and arguments, which may be secret. `decoraft replay` has them. */
+  /** Leaves out values and arguments, which may be secret. `decoraft history replay` has them. */
   #report(action: string, { key, machine }: Address, principal: Principal | undefined): void {
     const { effects, options, visibleIndex: index } = this.#core;
     options.onIntervention?.({ machine, key }, action);

@@ -238,15 +238,15 @@ function findRefusal(
   return (
     `${active.application} cannot go back to release ${target.release}, because the data of ${active.name} has been migrated since. ` +
     'Correct the source, run `npx decoraft release`, and deploy; a further migration can bring the old fields back. If the ' +
-    'migration has destroyed data, restore the backup from before it with `npx decoraft restore --at`'
+    'migration has destroyed data, restore the backup from before it with `npx decoraft backup restore --at`'
   );
 }
 
 function describeLeftOver({ name }: ActivatedOperations, { release }: DeployedRelease): readonly string[] {
   return [
     `Release ${release} lacks this class. It keeps its data, and refuses new commands`,
-    `Its waiting timers, messages and runs continue. To stop them: decoraft pause ${name}`,
-    `A build without it only starts after: decoraft remove-machine ${name}`,
+    `Its waiting timers, messages and runs continue. To stop them: decoraft machine pause ${name}`,
+    `A build without it only starts after: decoraft machine remove ${name}`,
   ];
 }
 
@@ -281,7 +281,7 @@ function listConsequences(
   if (isWorkflow(machines.find(active.activated.machine)!.active.table))
     notes.push(
       `Runs that began on release ${active.release} continue with its code, and need a build that has it`,
-      `To move the runs of that release to the active one: decoraft runs upgrade ${active.name} --release ${active.release}`,
+      `To move the runs of that release to the active one: decoraft work runs upgrade ${active.name} --release ${active.release}`,
     );
   return notes;
 }

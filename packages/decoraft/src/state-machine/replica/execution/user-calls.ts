@@ -214,7 +214,7 @@ export class UserCalls {
   /**
    * Applies the entry of a verdict. Its call has failed earlier, because supervisors read verdicts ahead.
    *
-   * After `decoraft skip`, this state may include the call. The digests then differ, and the node copies the state
+   * After `decoraft group skip`, this state may include the call. The digests then differ, and the node copies the state
    * of another member.
    */
   applyVerdict({ position }: VerdictProposal): void {

@@ -131,7 +131,7 @@ export function createUnregisteredError({ name, names, release }: ActivatedOpera
   const problem = `the log contains ${missing}, but this build does not register it`;
   const remedies =
     `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`, or list that in the \`formerNames\` of its class. ` +
-    `To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority ` +
+    `To delete the machine with its data, run \`npx decoraft machine remove ${name}\` while a majority ` +
     'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
   return new DecoraftError('SchemaMismatch', message, {

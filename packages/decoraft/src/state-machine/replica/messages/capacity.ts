@@ -75,7 +75,7 @@ export class Capacity {
 
     const paused = mailboxes.sumCounted(features.pausedMachines);
     if (features.pausedMachines.has(receiver.machine) && !isModest) {
-      const problem = `${paused.count} messages already wait for \`decoraft resume\``;
+      const problem = `${paused.count} messages already wait for \`decoraft machine resume\``;
       if (paused.count >= this.#rules.pausedFraction * maxCount) return noRoom(problem, 'messages');
       if (weigh(paused) >= this.#rules.pausedFraction * maxBytes) return noRoom(problem, 'messageBytes');
     }
@@ -205,7 +205,7 @@ type Limit = 'messageBytes' | 'messages';
 type Excess = Omit<Shortage, 'need'>;
 
 function noRoom(problem: string, limit: Limit): Excess {
-  const remedy = `retry later, see \`decoraft messages\`, or raise the limit \`${limit}\``;
+  const remedy = `retry later, see \`decoraft work messages\`, or raise the limit \`${limit}\``;
   return { isTooLarge: false, message: `send: ${problem}; ${remedy}` };
 }
 

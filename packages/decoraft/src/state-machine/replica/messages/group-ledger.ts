@@ -512,7 +512,7 @@ function explainAccount(account: string): string {
   if (user === account) return '';
   return (
     `. All shared timers that ${JSON.stringify(user)} has started use this account, with the quotas of that user. ` +
-    'After raising those, run `decoraft messages --retry --waiting --all`'
+    'After raising those, run `decoraft work messages --retry --waiting --all`'
   );
 }
 
@@ -533,7 +533,7 @@ function toAllowance({ limit, overdraft }: QuotaNeed): number {
 
 function createRemoteExcess(user: string, holding: Holding): Excess {
   const problem = `${JSON.stringify(user)} is at its limit of ${holding} in another part of the group`;
-  const step = holding === 'messages' ? 'retry later, see `decoraft messages`' : 'release some';
+  const step = holding === 'messages' ? 'retry later, see `decoraft work messages`' : 'release some';
   const remedy = `${step}, or raise quotas.${LIMITS[holding].setting} in startNode`;
   return { isTooLarge: false, message: `${problem}; ${remedy}`, data: { quota: holding } };
 }

@@ -36,7 +36,7 @@ import { RangeQueue, type RangeQueueEntry } from './range-queue.js';
 
 const PAUSED: MessageError = {
   code: 'Unavailable',
-  message: 'an operator has paused its machine; run `decoraft resume`',
+  message: 'an operator has paused its machine; run `decoraft machine resume`',
 };
 
 /** The queue that a mailbox is in, which depends on its first letter. */

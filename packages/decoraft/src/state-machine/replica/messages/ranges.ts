@@ -61,7 +61,7 @@ export class Ranges {
     // The keys of a changed index may have another meaning, and the command may delete data.
     const problem =
       activeId === undefined
-        ? 'removed the index of this range; roll back and retry it, or discard it and run `decoraft each`'
+        ? 'removed the index of this range; roll back and retry it, or discard it and run `decoraft machine each`'
         : 'changed the index of this range; retry it if it still selects the right entities';
     return new DecoraftError('NotFound', `${formatCommand(this.#core, message)}: a release has ${problem}`);
   }

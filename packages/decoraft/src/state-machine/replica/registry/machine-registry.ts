@@ -51,7 +51,7 @@ export interface Removal {
 }
 
 export function createRemovedError(name: string): DecoraftError {
-  const remedy = `to start it again without data, run \`npx decoraft remove-machine ${name} --reuse\``;
+  const remedy = `to start it again without data, run \`npx decoraft machine remove ${name} --reuse\``;
   return new DecoraftError('NotFound', `an operator has removed machine ${name}; ${remedy}`);
 }
 

@@ -54,7 +54,7 @@ export class TableStores {
     decode: (data, snapshot) => this.#prepareRestore(data, snapshot),
     convertForRestore: (head) => head,
   };
-  /** Set by `decoraft replay`, which shows the rows that each command has changed. */
+  /** Set by `decoraft history replay`, which shows the rows that each command has changed. */
   beforeRowChange: RowListeners['beforeRowChange'];
   readonly #core: ReplicaContext;
   /**
