@@ -183,7 +183,7 @@ it('the code generator runs from its package and writes the files that the examp
   await run('npx', 'decoraft', 'generate', '--check');
 });
 
-it('the example of the README shows a live join, and refuses a taken name', async () => {
+it('the example of the README shows an event and a live join, and refuses a taken name', async () => {
   const child = spawn(process.execPath, [await compile('friends.ts')], { cwd: folder });
   const exited = once(child, 'exit');
   // The next example needs the port.
@@ -193,12 +193,12 @@ it('the example of the README shows a live join, and refuses a taken name', asyn
   });
   let output = '';
   child.stdout.on('data', (text) => (output += text));
-  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("[ 'Ada' ]\n");
+  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("a new friend: 1\n[ 'Ada' ]\n");
   await using cluster = await connect(['127.0.0.1:2100']);
   const ada = call(cluster, 'users', '1');
   await expect(ada.run('rename', 'Bob')).rejects.toMatchObject({ code: 'AlreadyExists' });
   await ada.run('rename', 'Eve');
-  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("[ 'Ada' ]\n[ 'Eve' ]\n");
+  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("a new friend: 1\n[ 'Ada' ]\n[ 'Eve' ]\n");
 });
 
 it('the counter example counts, and keeps its value after a restart', async () => {
