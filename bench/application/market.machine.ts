@@ -1,5 +1,5 @@
 /** A marketplace, modelled as the guides advise. `sql-market.mjs` is the same application in SQL. */
-import { cmd, index, type IndexEntry, qry, StateMachine, table } from 'decoraft';
+import { cmd, index, type IndexEntry, qry, ref, StateMachine, table } from 'decoraft';
 
 export interface Profile {
   name: string;
@@ -12,6 +12,7 @@ export interface Payment {
 }
 
 export class Member extends StateMachine {
+  static readonly entities = 'members';
   private profile: Profile = { name: '', credits: 0 };
   private payments = table<number, Payment>();
 
@@ -21,7 +22,7 @@ export class Member extends StateMachine {
 
   @cmd pay(payee: string, credits: number): void {
     this.addPayment({ partner: payee, credits: -credits });
-    this.send(Member, 'members', payee).addPayment({ partner: this.key, credits });
+    ref(Member, payee).addPayment({ partner: this.key, credits });
   }
 
   @cmd({ internal: true }) addPayment(payment: Payment): void {
@@ -48,6 +49,7 @@ export interface Offer {
 }
 
 export class Listing extends StateMachine {
+  static readonly entities = 'listings';
   private offer: Offer = { category: '', seller: '', price: 0, title: '', description: '' };
 
   @index byCategory(): IndexEntry<[string, number], { title: string; seller: string }> {
@@ -75,6 +77,7 @@ export interface Review {
 }
 
 export class Brand extends StateMachine {
+  static readonly entities = 'brands';
   private reviews = table<number, Review, 'reviewer'>({ indexes: { reviewer: ({ reviewer }) => reviewer } });
 
   @cmd addReviews(reviews: Review[]): void {
@@ -94,6 +97,7 @@ export interface Product {
 }
 
 export class Outlet extends StateMachine {
+  static readonly entities = 'outlets';
   private products = table<number, Product>();
   private sales = table<number, { buyer: string; total: number }>();
   private soldPrices = table<[sale: number, product: number], number>();
@@ -135,6 +139,7 @@ export interface Wish {
 
 /** A document: all wishes are in one field. */
 export class WishList extends StateMachine {
+  static readonly entities = 'wishLists';
   private wishes: Wish[] = [];
 
   @cmd addWishes(wishes: Wish[]): void {

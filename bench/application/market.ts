@@ -1,9 +1,5 @@
 import type { Cluster } from 'decoraft/client';
-import { BrandClient } from './generated/brand.client.js';
-import { ListingClient } from './generated/listing.client.js';
-import { MemberClient } from './generated/member.client.js';
-import { OutletClient } from './generated/outlet.client.js';
-import { WishListClient } from './generated/wish-list.client.js';
+import { createAppClient } from './generated/client.js';
 import type { Offer, Product, Profile, Review, Wish } from './market.machine.js';
 
 /** The calls of the marketplace's backend. `sql-market.mjs` has the same functions for PostgreSQL. */
@@ -12,11 +8,7 @@ export type Market = ReturnType<typeof openMarket>;
 const PATIENT = { timeoutMs: 60_000 };
 
 export function openMarket(cluster: Cluster) {
-  const members = MemberClient.entities(cluster, 'members', PATIENT);
-  const listings = ListingClient.entities(cluster, 'listings', PATIENT);
-  const brands = BrandClient.entities(cluster, 'brands', PATIENT);
-  const outlets = OutletClient.entities(cluster, 'outlets', PATIENT);
-  const wishLists = WishListClient.entities(cluster, 'wishLists', PATIENT);
+  const { brands, categories, listings, members, outlets, wishLists } = createAppClient(cluster, PATIENT);
   return {
     addMembers: (rows: (Profile & { key: string })[]) =>
       Promise.all(rows.map(({ key, ...profile }) => members.get(key).register(profile))),
@@ -34,13 +26,7 @@ export function openMarket(cluster: Cluster) {
     listSoldPrices: (outlet: string) => outlets.get(outlet).listSoldPrices(),
     listWishes: (list: string) => wishLists.get(list).listWishes(),
     countUnits: (outlet: string, firstNumber: number) => outlets.get(outlet).countUnits(firstNumber),
-    async listCheapest(category: string) {
-      const page = await listings.byCategory({ prefix: [category], limit: 20 });
-      const sellers = await Promise.all(
-        page.items.map(({ value }) => members.get(value.seller).getProfile()),
-      );
-      return page.items.map(({ value }, at) => ({ title: value.title, name: sellers[at]!.name }));
-    },
+    listCheapest: (category: string) => categories.get(category).listCheapest(),
 
     addReview: (brand: string, review: Review) => brands.get(brand).addReviews([review]),
     setPrice: (listing: string, price: number) => listings.get(listing).setPrice(price),

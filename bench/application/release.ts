@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
@@ -11,11 +11,12 @@ export class Release {
   program = '';
   #buildCount = 0;
 
-  /** @param source The file with its classes, below `bench/`. Its folder also has a `node.ts`. */
-  constructor(source = 'application/market.machine.ts') {
-    const paths = [source, join(source, '../node.ts')].map((path) => join(import.meta.dirname, '..', path));
+  /** @param folder A folder of `bench/` with the classes, and with a `node.ts`. */
+  constructor(folder = 'application') {
+    const root = join(import.meta.dirname, '..', folder);
+    const names = readdirSync(root).filter((name) => name === 'node.ts' || name.endsWith('.machine.ts'));
     this.project = new Project(
-      Object.fromEntries(paths.map((path) => [basename(path), readFileSync(path, 'utf8')])),
+      Object.fromEntries(names.map((name) => [name, readFileSync(join(root, name), 'utf8')])),
     );
     process.on('exit', () => this.project.remove());
   }

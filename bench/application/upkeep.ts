@@ -31,7 +31,11 @@ if (task !== 'split' && task !== 'replay') throw new Error(`choose split or repl
 const size = Number(members);
 const getKey = (at: number): string => `member-${at % size}`;
 
-const release = await new Release().build();
+const release = new Release();
+// Members have no partitions. So their group can only be split if no class uses `ref`.
+release.project.remove('category.machine.ts');
+release.project.replace('market.machine.ts', 'ref(Member, payee)', 'this.send(Member, payee)');
+await release.build();
 await using rig = new Rig();
 const backup = pathToFileURL(join(rig.directory, 'backup')).href;
 if (task === 'replay') process.env['DECORAFT_BACKUP'] = backup;

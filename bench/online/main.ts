@@ -35,7 +35,7 @@ const { positionals, values } = parseArgs({
 const views = VIEWS.filter((view) => positionals.length === 0 || positionals.includes(view));
 ok(views.length >= positionals.length, `the views are ${VIEWS.join(', ')}`);
 console.log(`${values.teams} × ${values.members} users, PostgreSQL ${installPostgres(import.meta.dirname)}`);
-const release = await new Release('online/chores.machine.ts').build();
+const release = await new Release('online').build();
 
 for (const view of views) {
   const ours = await measure(view, startDecoraft);

@@ -24,7 +24,7 @@ export const Brand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../market.machine.ts': '278ef5d4',
+    '../market.machine.ts': '873131b2',
   },
 });
 export type Brand = Source;

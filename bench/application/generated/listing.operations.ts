@@ -26,7 +26,7 @@ export const Listing: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../market.machine.ts': '278ef5d4',
+    '../market.machine.ts': '873131b2',
   },
 });
 export type Listing = Source;

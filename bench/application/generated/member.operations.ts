@@ -16,19 +16,23 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ae1df56c4b47',
+    id: '77a75f8739d6',
     release: 1,
     fingerprint: {
       'command addPayment': '8cc167bb6edd',
-      'command pay': '64c32fd1e21d',
+      'command pay': 'cbe4f8bfdf42',
       'command register': 'b6b2f5d8e08e',
       'field payments': '02d9d3d3dac6',
       'field profile': '8d0c96068761',
       hooks: 'd08928d98354',
+      'calls Member.addPayment': 'true',
     },
   },
+  receiverNames: [
+    'members',
+  ],
   sources: {
-    '../market.machine.ts': '278ef5d4',
+    '../market.machine.ts': '873131b2',
   },
 });
 export type Member = Source;

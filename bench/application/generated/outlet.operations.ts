@@ -28,7 +28,7 @@ export const Outlet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../market.machine.ts': '278ef5d4',
+    '../market.machine.ts': '873131b2',
   },
 });
 export type Outlet = Source;

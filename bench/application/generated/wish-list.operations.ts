@@ -24,7 +24,7 @@ export const WishList: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../market.machine.ts': '278ef5d4',
+    '../market.machine.ts': '873131b2',
   },
 });
 export type WishList = Source;

@@ -38,7 +38,7 @@ const members = Number(values.members);
 ok(users >= 100 && users % members === 0, '--users must be at least 100, and a multiple of --members');
 
 // A build blocks this process, so both come before the load.
-const release = new Release('online/chores.machine.ts');
+const release = new Release('online');
 const { program: oldProgram } = await release.build();
 release.project.replace('chores.machine.ts', 'this.text = text;', 'this.text = text.trim();');
 const { program: newProgram } = await release.build();
