@@ -83,6 +83,7 @@ function addPackages(directory, isReact) {
       const findSection = (name) => SECTIONS.find((section) => manifest[section]?.[name]);
       const names = ['decoraft', '@decoraft/collections', '@decoraft/cli', '@decoraft/codegen'];
       if (isReact || findSection('@decoraft/react')) names.push('@decoraft/react');
+      if (findSection('better-auth')) names.push('@decoraft/better-auth');
       for (const tarball of getTarballs(names, scratch)) {
         const { name } = tarball;
         const isTool = name === '@decoraft/cli' || name === '@decoraft/codegen';

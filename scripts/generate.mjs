@@ -12,6 +12,7 @@ const LEDGER = 'state-machine/upgrades/rolling-upgrade';
 const sourcesByDirectory = {
   'packages/decoraft': ['src'],
   'packages/collections': ['src'],
+  'packages/better-auth': ['src'],
   test: [
     '.',
     `!${LEDGER}`,

@@ -12,6 +12,7 @@ export const PACKAGES = {
   '@decoraft/codegen': 'codegen',
   '@decoraft/cli': 'packages/cli',
   '@decoraft/collections': 'packages/collections',
+  '@decoraft/better-auth': 'packages/better-auth',
   '@decoraft/react': 'packages/react',
 };
 

@@ -59,7 +59,12 @@ export function copyPages() {
 /** Writes one page for each entry point of the packages that users import. */
 export async function generateReference() {
   const names = new Map();
-  for (const folder of ['packages/decoraft', 'packages/collections', 'packages/react']) {
+  for (const folder of [
+    'packages/decoraft',
+    'packages/collections',
+    'packages/react',
+    'packages/better-auth',
+  ]) {
     const { exports, name } = JSON.parse(read(`${folder}/package.json`));
     for (const [subpath, target] of Object.entries(exports)) {
       const file = target.default ?? target;

@@ -93,12 +93,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'entries',
   ],
   // These import only the public API, like users.
+  'better-auth': ['entries'],
   collections: ['entries'],
   react: ['entries'],
 };
 
 /** The layers that are packages of their own. All others are folders of `decoraft`. */
 const PACKAGES: Readonly<Record<string, string>> = {
+  'better-auth': 'packages/better-auth',
   cli: 'packages/cli',
   codegen: 'codegen',
   collections: 'packages/collections',
@@ -190,7 +192,9 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
-  'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen'],
+  'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen', 'better-auth'],
+  'better-auth': ['better-auth'],
+  'better-auth/adapters': ['better-auth'],
   // Fastify reports the end of a handler there, and a node announces itself to `decoraft dev`.
   'node:diagnostics_channel': ['collections', 'server', 'cli'],
   'socket.io-adapter': ['collections'],

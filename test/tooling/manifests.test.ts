@@ -21,8 +21,9 @@ const { packages: locked } = JSON.parse(read('package-lock.json')) as {
 const folders = Object.keys(locked).filter((path) => path !== '' && !path.includes('node_modules/'));
 const published = folders.filter((folder) => !readManifest(folder).private);
 
-it('five packages are published', () => {
+it('six packages are published', () => {
   expect(published.map((folder) => readManifest(folder).name).toSorted()).toEqual([
+    '@decoraft/better-auth',
     '@decoraft/cli',
     '@decoraft/codegen',
     '@decoraft/collections',

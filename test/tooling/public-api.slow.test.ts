@@ -29,7 +29,12 @@ function listEntryPoints(folder: string): readonly EntryPoint[] {
     }));
 }
 
-const libraries = ['packages/decoraft', 'packages/collections', 'packages/react'].flatMap(listEntryPoints);
+const libraries = [
+  'packages/decoraft',
+  'packages/collections',
+  'packages/react',
+  'packages/better-auth',
+].flatMap(listEntryPoints);
 const mainEntryPoints = libraries.filter(({ name }) => /^decoraft(?:\/server|\/client)?$/.test(name));
 const entryPoints = [...libraries, ...['packages/cli', 'codegen'].flatMap(listEntryPoints)];
 const program = ts.createProgram(

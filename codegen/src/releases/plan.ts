@@ -35,7 +35,7 @@ import { describeMigration, hashIndexes } from './index-parts.js';
 import { type CurrentMachine, describeState, findStep, planMigrations } from './migrations.js';
 import { listCalledServices } from './services.js';
 
-const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
+const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/(?:better-auth|collections))"/m;
 
 export interface PlanOptions {
   /** The directory of the lock. */

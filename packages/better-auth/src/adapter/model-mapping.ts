@@ -1,0 +1,105 @@
+import type { BetterAuthDBSchema, DBFieldAttribute } from 'better-auth/db';
+import type { CleanedWhere } from 'better-auth/adapters';
+import { Secret } from 'decoraft/client';
+import type { Condition, Fields, Model, Reference, Value } from '../store/records.js';
+
+/** A record as Better Auth passes it to an adapter: under the names of the columns that an SQL table would have. */
+export type Row = Record<string, unknown>;
+
+/** Better Auth marks some secrets with `returned: false`. Its schema has no mark for these others. */
+const UNMARKED_SECRET =
+  /^(verification\.(identifier|value)|deviceCode\.\w+Code|apikey\.key|ssoProvider\.\w+Config)$|(token|secret|password|privateKey)$/i;
+
+/** Other models have an `expiresAt` too, but Better Auth still reads their expired records. */
+const EXPIRING_MODELS = new Set(['session', 'verification', 'deviceCode']);
+
+const ON_DELETE = {
+  cascade: 'cascade',
+  'set null': 'clear',
+  'set default': 'clear',
+  restrict: 'refuse',
+  'no action': 'refuse',
+} as const;
+
+/**
+ * Converts between the rows of Better Auth and the records of one model. Records keep the default names of models and
+ * fields, so that machines can read them whatever the options `modelName` and `fields` say.
+ */
+export class ModelMapping {
+  readonly model: Model;
+  readonly #attributes: Readonly<Record<string, DBFieldAttribute>>;
+  readonly #fieldsByColumn = new Map([['id', 'id']]);
+
+  constructor(schema: BetterAuthDBSchema, name: string) {
+    const { fields, indexes = [] } = schema[name]!;
+    const unique = indexes.filter((index) => index.unique).map((index) => [...index.fields]);
+    const references: Reference[] = [];
+    for (const [field, attributes] of Object.entries(fields)) {
+      this.#fieldsByColumn.set(attributes.fieldName || field, field);
+      if (attributes.unique) unique.push([field]);
+      const parent = attributes.references;
+      // A field may also refer to a table of the application, which the store does not have.
+      if (!parent || !schema[parent.model]) continue;
+      const onDelete = ON_DELETE[parent.onDelete ?? 'cascade'];
+      references.push({ field, parentModel: parent.model, parentField: parent.field, onDelete });
+    }
+    this.#attributes = fields;
+    this.model = { name, unique, references, expires: EXPIRING_MODELS.has(name) };
+  }
+
+  toField(column: string): string {
+    return this.#fieldsByColumn.get(column) ?? column;
+  }
+
+  toFields(row: Row): Fields {
+    const given = Object.entries(row).filter(([, value]) => value !== undefined);
+    return Object.fromEntries(
+      given.map(([column, value]) => [this.toField(column), this.#toValue(column, value)]),
+    );
+  }
+
+  toConditions(where: readonly CleanedWhere[] = []): Condition[] {
+    return where.map(({ connector, field: column, mode, operator, value }) => ({
+      field: this.toField(column),
+      operator: toOperator(operator),
+      values: listOperands(operator, value).map((each) => this.#toValue(column, each)),
+      isAlternative: connector === 'OR',
+      ignoresCase: mode === 'insensitive',
+    }));
+  }
+
+  /** @param select The fields to return; all if it is empty. */
+  toRow(fields: Fields, select: readonly string[] = []): Row {
+    const row: Row = {};
+    for (const [column, field] of this.#fieldsByColumn) {
+      const value = fields[field] ?? null;
+      if (select.length === 0 || select.includes(field))
+        row[column] = value instanceof Secret ? value.reveal() : value;
+    }
+    return row;
+  }
+
+  #toValue(column: string, value: unknown): Value {
+    const field = this.toField(column);
+    const { references, returned, type } = this.#attributes[field] ?? {};
+    // Machines have the IDs of users as strings, also if Better Auth generates numbers.
+    if (references?.field === 'id') return typeof value === 'number' ? String(value) : (value as Value);
+    if (typeof value !== 'string') return value as Value;
+    if (type === 'date') return new Date(value);
+    return returned === false || UNMARKED_SECRET.test(`${this.model.name}.${field}`)
+      ? new Secret(value)
+      : value;
+  }
+}
+
+function toOperator(operator: CleanedWhere['operator'] = 'eq'): Condition['operator'] {
+  if (operator === 'eq') return 'in';
+  return operator === 'ne' ? 'not_in' : operator;
+}
+
+/** `undefined` equals nothing, and an array is one value for `eq`. So bad input never selects further records. */
+function listOperands(operator: CleanedWhere['operator'], value: unknown): unknown[] {
+  if (value === undefined) return [];
+  if (!Array.isArray(value)) return [value];
+  return operator === 'in' || operator === 'not_in' ? value : [JSON.stringify(value)];
+}

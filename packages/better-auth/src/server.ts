@@ -1,0 +1,12 @@
+/**
+ * `@decoraft/better-auth/server`: for the nodes and the web server.
+ *
+ * - `store/` has the machines: an entity for each record, and a single machine that searches and changes them.
+ * - `adapter/` translates the calls of Better Auth for these machines.
+ * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster.
+ *
+ * @module
+ */
+export { decoraftAdapter } from './adapter/adapter.js';
+export { machines as authMachines } from './generated/server.js';
+export { createLoginToken, type LoginTokenOptions, Logouts } from './tokens.js';

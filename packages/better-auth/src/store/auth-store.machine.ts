@@ -1,0 +1,111 @@
+import { cmd, qry, ref, StateMachine } from 'decoraft';
+import { AuthRecord } from './auth-record.machine.js';
+import { checkConstraints, createDuplicateError } from './constraints.js';
+import { toRecordKey } from './keys.js';
+import { MAX_WRITES, TOKEN_TTL_MS } from './limits.js';
+import { countByIndex } from './plan.js';
+import {
+  applyChange,
+  type Condition,
+  type Fields,
+  getId,
+  matches,
+  type Query,
+  type Write,
+} from './records.js';
+import { type Cursor, type Page, readPage, toStamp } from './search.js';
+
+/** Outlasts the last token of a session, also if the clocks of the servers differ by minutes. */
+const KEEP_LOGOUT_MS = 2 * TOKEN_TTL_MS;
+
+/** A page that a transaction has read. */
+export interface Read {
+  query: Query;
+  cursor: Cursor | undefined;
+  stamp: string;
+}
+
+/** Searches and changes the records for the adapter, and lists the latest logouts. */
+export class AuthStore extends StateMachine {
+  static readonly singleton = 'authStore';
+  static override readonly roles = ['decoraft:backend'];
+
+  private lastSerial = 0;
+  /** The time at which each session has ended, by its ID. The oldest comes first. */
+  private logouts = new Map<string, number>();
+
+  @qry find(query: Query, cursor: Cursor | undefined): Page {
+    return readPage(query, cursor);
+  }
+
+  /** Returns `undefined` if the caller must find the records to count them. */
+  @qry count(model: string, where: Condition[]): number | undefined {
+    return countByIndex(model, where);
+  }
+
+  /** Whether all pages still have the same results. */
+  @qry isCurrent(reads: Read[]): boolean {
+    return reads.every(({ cursor, query, stamp }) => toStamp(readPage(query, cursor)) === stamp);
+  }
+
+  /** Applies up to {@link MAX_WRITES} writes. Returns the records of the writes that were not skipped. */
+  @cmd write(writes: Write[]): Fields[] {
+    return writes.map(applyWrite).filter((fields) => fields !== undefined);
+  }
+
+  /**
+   * Applies the writes of a transaction, unless its reads are outdated. Returns whether it has applied them.
+   * The deletions that do not fit into one command follow as messages of that command.
+   */
+  @cmd commit(reads: Read[], writes: Write[]): boolean {
+    if (!this.isCurrent(reads)) return false;
+    const immediate = new Set(writes.filter(({ change }) => change.kind !== 'delete').map(getKey));
+    for (const write of writes) {
+      const key = getKey(write);
+      if (immediate.size < MAX_WRITES) immediate.add(key);
+      if (immediate.has(key)) applyWrite(write);
+      else this.send(AuthRecord, key).remove();
+    }
+    return true;
+  }
+
+  /** Returns an ID for a record to which Better Auth has given none. */
+  @cmd nextSerial(): number {
+    return ++this.lastSerial;
+  }
+
+  /** Returns the IDs of the ended sessions, at least of those that may still have a valid token. */
+  @qry listLogouts(): string[] {
+    return [...this.logouts.keys()];
+  }
+
+  @cmd({ internal: true }) addLogout(session: string): void {
+    const { time } = this.context;
+    for (const [oldest, endedMs] of this.logouts) {
+      if (endedMs + KEEP_LOGOUT_MS > time) break;
+      this.logouts.delete(oldest);
+    }
+    this.logouts.set(session, time);
+  }
+}
+
+/** Returns `undefined` if it skips the write. */
+function applyWrite(write: Write): Fields | undefined {
+  const { change, id, model } = write;
+  const key = getKey(write);
+  const record = ref.asSystem(AuthRecord, key);
+  const exists = ref.exists(AuthRecord, key);
+  const before = exists ? record.read() : {};
+  if (change.kind === 'create' && exists) throw createDuplicateError(model.name, ['id']);
+  if (change.kind !== 'create' && !(exists && matches(before, change.where))) return undefined;
+  const after = applyChange(before, change);
+  if (getId(after) !== id) throw new Error(`the ID of ${key} cannot change; create a new record`);
+  checkConstraints(model, before, after);
+  if (change.kind === 'delete') record.remove();
+  else record.save(model, after);
+  return after;
+}
+
+function getKey({ id, model }: Write): string {
+  return toRecordKey(model.name, id);
+}
