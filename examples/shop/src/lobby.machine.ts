@@ -4,7 +4,8 @@ import { MAX_MESSAGE_LENGTH, SHOWS } from './catalog.js';
 /** The chat of one show. */
 export class Lobby extends StateMachine {
   static readonly entities = 'lobbies';
-  static override readonly access: AccessRule<Lobby> = (_caller, key) => SHOWS.has(key);
+  static override readonly access: AccessRule<Lobby> = (_caller, key, _lobby, { method }) =>
+    SHOWS.has(key) && ['latest', 'online', 'say', 'join'].includes(method);
 
   private readonly messages = table<number, { author: string; text: string }>();
   private readonly visitors = new Map<SessionId, string>();

@@ -14,7 +14,8 @@ interface Hold {
 /** The seats of one show. */
 export class Show extends StateMachine {
   static readonly entities = 'shows';
-  static override readonly access: AccessRule<Show> = (_caller, key) => SHOWS.has(key);
+  static override readonly access: AccessRule<Show> = (_caller, key, _show, { method }) =>
+    SHOWS.has(key) && ['seats', 'hold', 'release', 'lock', 'unlock', 'sell'].includes(method);
 
   private readonly holds = new Map<string, Hold>();
   private readonly sold = new Set<string>();

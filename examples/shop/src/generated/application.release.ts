@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: '6a1cd68e6ed9',
+  id: '3c5353f71f8b',
   number: 1,
   externals: {
     'decoraft': external0,

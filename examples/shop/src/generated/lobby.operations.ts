@@ -13,20 +13,20 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Lobby', {
-    id: '5b9d9ad7c593',
+    id: '4a64be447dc0',
     fingerprint: {
-      access: 'a0299de8af90',
+      access: '2fd0a2c96925',
       'command join': 'c91c8ebc7f8d',
       'command say': 'e57c01044707',
       'field messages': '02d9d3d3dac6',
       'field visitors': '8dd1c3c9f35b',
-      hooks: 'fe278a1f2530',
-      bundle: '3c6f107a4610',
+      hooks: '0af950850a9c',
+      bundle: '1c97394c7a07',
     },
   }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../lobby.machine.ts': '7894bb44',
+    '../lobby.machine.ts': '372edb61',
   },
 });
 export type Lobby = Source;

@@ -16,9 +16,9 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Show', {
-    id: '30a0aa119b8c',
+    id: 'a1eeb74c266b',
     fingerprint: {
-      access: 'a0299de8af90',
+      access: 'd35d65efc798',
       'command expire': 'aeaef0618618',
       'command hold': '1874f14aec16',
       'command lock': 'e10c10d0c7c2',
@@ -27,13 +27,13 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       'command unlock': '70e9de6ab955',
       'field holds': '8dd1c3c9f35b',
       'field sold': '1820c4e8f66d',
-      hooks: 'ae5b485aebb2',
-      bundle: 'de45b83ed5a4',
+      hooks: '2db2009ab3d1',
+      bundle: '484d5d1cce92',
     },
   }),
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../show.machine.ts': 'e56e15ba',
+    '../show.machine.ts': '2e98f42d',
   },
 });
 export type Show = Source;
