@@ -18,7 +18,7 @@ import { median } from '../support/quantiles.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const CLI = 'node_modules/@decoraft/cli/dist/main.js';
-const MACHINES = 'src/conduit.machine.ts';
+const MACHINES = 'src/site.machine.ts';
 /** Part of the query `Site.tags`. Each save adds another tag there. */
 const EDITED = '...new Set(tags)';
 const LIMIT_MS = 300_000;
@@ -98,18 +98,18 @@ async function createProject(cwd: string, clone: string, origin: string): Promis
   write(
     'node.ts',
     `import { startNode } from 'decoraft/server';
-    import { createMachines } from './machines.js';
-    await startNode({ machines: createMachines(), origins: ['${origin}'] });
+    import { machines } from './generated/server.js';
+    await startNode({ machines, origins: ['${origin}'] });
     console.log('node started');`,
   );
   write(
     'page.js',
     `import { connect } from 'decoraft/client';
-    import { SiteClient } from './generated/site.client.ts';
+    import { createAppClient } from './generated/client.ts';
     import { peers } from './peers.ts';
     const token = '${await createToken({ secret, id: 'ada' })}';
     const cluster = await connect(Object.values(peers), { token, connectTimeoutMs: ${LIMIT_MS} });
-    const tags = new SiteClient(cluster, 'site').live.tags();
+    const tags = createAppClient(cluster).site.live.tags();
     tags.subscribe(() => (document.body.textContent = JSON.stringify(tags.current)));`,
   );
 }

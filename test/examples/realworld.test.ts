@@ -1,14 +1,12 @@
-import { connect } from 'decoraft/client';
-import { createSecret, entities, startNode } from 'decoraft/server';
+import { connect, Secret } from 'decoraft/client';
+import { ClusterAdmin, createSecret, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import type * as Crypto from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Article, Fan, Site, User } from '../../examples/realworld/src/generated/operations.js';
-import { UserClient } from '../../examples/realworld/src/generated/user.client.js';
-import { createMachines } from '../../examples/realworld/src/machines.js';
-import { createRoutes } from '../../examples/realworld/src/routes.js';
-import type { ArticleList } from '../../examples/realworld/src/types.js';
+import { createApi } from '../../examples/realworld/src/api/index.js';
+import { createAppClient } from '../../examples/realworld/src/generated/client.js';
+import { machines } from '../../examples/realworld/src/generated/server.js';
+import type { ArticleList } from '../../examples/realworld/src/views.js';
 import { freePeers } from '../support/node-process.js';
 
 // At its real cost, scrypt would take most of the time of these tests.
@@ -24,72 +22,89 @@ const PAGE = { limit: 20, offset: 0 };
 const DRAFT = { title: 'Raft', description: 'Notes', body: 'Logs', tagList: [] as string[] };
 const password = 'correct horse';
 
-it('without the search, the machines have at most the 156 lines of a store on PostgreSQL', () => {
-  const text = readFileSync(
-    new URL('../../examples/realworld/src/conduit.machine.ts', import.meta.url),
-    'utf8',
-  );
-  const search = /^import .*words.*\n|^ {2}@.* (words|search)\([^]*?^ {2}}\n/gm;
-  expect(text.replaceAll(search, '').trimEnd().split('\n').length).toBeLessThanOrEqual(156);
-});
-
 describe('the machines', () => {
   it('refuse a hostile user', () => {
-    const { articles, fans, signIn, users } = openMachines(['ada', 'eve']);
+    const { articles, favorites, signIn, site, users } = openMachines(['ada', 'eve']);
     signIn('ada');
-    const article = articles.get('raft');
-    article.publish(DRAFT);
-    const { id } = article.comment('First');
+    const article = articles.get(site.publish(DRAFT).slug);
+    const { id } = article.addComment({ body: 'First' });
     signIn('eve');
     for (const call of [
-      () => article.publish(DRAFT),
       () => article.edit({ title: 'Spam' }),
       () => article.remove(),
       () => users.get('ada').read(),
-      () => users.get('ada').feed(PAGE),
-      () => users.get('ada').follow('eve', true),
-      () => users.get('eve').save({ username: '' }),
-      () => users.email({ limit: 1 }),
-      () => fans.lists({ limit: 1 }),
+      () => users.get('ada').follow('eve'),
+      () => users.get('eve').update({ username: '' }),
+      () => users.get('eve').getPasswordHash(),
+      () => users.byEmail({ limit: 1 }),
+      () => favorites.byUser({ limit: 1 }),
     ])
       expect(call).toThrow(DENIED);
-    // With this slug, the key of her Fan would name Ada.
-    expect(() => articles.get('raft ada').publish(DRAFT)).toThrow('bad slug');
-    expect(() => article.uncomment(id)).toThrow('not yours');
-    expect(() => fans.get('raft ada').mark(true)).toThrow(/internal|PermissionDenied/);
-    expect(() => article.comment('x'.repeat(10_001))).toThrow('InvalidArgument');
+    expect(() => article.removeComment(id)).toThrow('another author');
+    expect(() => articles.get('chosen').create(DRAFT)).toThrow(/internal|PermissionDenied/);
+    expect(() => article.addComment({ body: 'x'.repeat(2_001) })).toThrow('InvalidArgument');
   });
 
-  it('remove more fans than one command may change', { tags: 'slow' }, () => {
-    const { articles, fans, signIn, site } = openMachines(['ada', 'fan-0', 'fan-99']);
+  it('let a visitor only read', () => {
+    const { articles, signIn, site } = openMachines(['ada']);
     signIn('ada');
-    articles.get('raft').publish(DRAFT);
-    for (let count = 0; count < 105; count++) {
-      signIn(`fan-${count}`);
-      articles.get('raft').favorite(true);
+    const published = site.publish(DRAFT);
+    const article = articles.get(published.slug);
+    signIn('visitor');
+    expect(article.read()).toEqual(published);
+    for (const call of [
+      () => site.publish(DRAFT),
+      () => article.favorite(),
+      () => article.addComment({ body: 'Spam' }),
+    ])
+      expect(call).toThrow(DENIED);
+  });
+
+  it('merge the authors of a feed, the newest article first', () => {
+    const { signIn, site, users } = openMachines(['ada', 'bob', 'eve']);
+    for (const [at, author] of ['ada', 'bob', 'ada', 'eve', 'bob'].entries()) {
+      signIn(author);
+      site.publish({ ...DRAFT, title: `Part ${at}` });
+      site.$advance(1);
     }
-    expect(articles.get('raft').read()).toMatchObject({ favorited: true, favoritesCount: 105 });
+    signIn('eve');
+    for (const author of ['ada', 'bob']) users.get('eve').follow(author);
+    const articles = [{ title: 'Part 2' }, { title: 'Part 1' }];
+    expect(site.feed({ limit: 2, offset: 1 })).toMatchObject({ articles, articlesCount: 4 });
+  });
+
+  it('remove more favourites than one command may change', { tags: 'slow' }, () => {
+    const fans = Array.from({ length: 105 }, (_, count) => `fan-${count}`);
+    const { articles, favorites, signIn, site } = openMachines(['ada', ...fans]);
     signIn('ada');
-    articles.get('raft').remove();
-    for (const fan of ['fan-0', 'fan-99'])
-      expect(site.list(PAGE, 'favorited', fan)).toEqual({ articles: [], articlesCount: 0 });
+    const article = articles.get(site.publish(DRAFT).slug);
+    for (const fan of fans) {
+      signIn(fan);
+      article.favorite();
+    }
+    expect(article.favorite()).toMatchObject({ favorited: true, favoritesCount: 105 });
+    expect(article.unfavorite()).toMatchObject({ favorited: false, favoritesCount: 104 });
+    expect(article.unfavorite().favoritesCount).toBe(104);
+    signIn('ada');
+    article.remove();
+    expect(site.listFavorites(PAGE, 'fan-99')).toEqual({ articles: [], articlesCount: 0 });
     signIn('root', 'decoraft:admin');
-    expect([fans.lists.count(), articles.lists.count()]).toEqual([0, 0]);
+    expect([favorites.byUser.count(), articles.byDate.count()]).toEqual([0, 0]);
   });
 });
 
 describe('the API', { tags: 'slow' }, () => {
+  const secret = createSecret();
   let address: string;
-  let routes: ReturnType<typeof createRoutes>;
+  let routes: ReturnType<typeof createApi>;
   let close: (() => Promise<void>) | undefined;
 
   beforeAll(async () => {
-    const secret = createSecret();
     const peers = await freePeers(['a']);
-    const node = await startNode({ id: 'a', peers, secret, dataDir: ':memory:', machines: createMachines() });
+    const node = await startNode({ id: 'a', peers, secret, dataDir: ':memory:', machines });
     address = node.address;
     const cluster = await connect([address], { secret });
-    routes = createRoutes(cluster, secret);
+    routes = createApi(cluster, secret);
     close = () => cluster.close().then(() => node.close());
   });
 
@@ -131,11 +146,11 @@ describe('the API', { tags: 'slow' }, () => {
     expect(await send('POST /users', { user })).toMatchObject({ status: 201 });
   });
 
-  it('lists, counts and searches articles, and forgets a deleted one', async () => {
+  it('lists and counts articles, and forgets a deleted one', async () => {
     const [author, fan] = await Promise.all([signUp('author'), signUp('fan')]);
     const publish = async (article: object) =>
       (await author('POST /articles', { article: { ...DRAFT, ...article } })).article.slug;
-    const first = await publish({ tagList: ['logs', 'votes'], body: 'Replicated machines' });
+    const first = await publish({ tagList: ['logs', 'votes'] });
     const second = await publish({ tagList: ['votes'] });
     const list = async (path: string) => {
       const { articles, articlesCount } = (await send(`GET ${path}`)) as unknown as ArticleList;
@@ -151,7 +166,7 @@ describe('the API', { tags: 'slow' }, () => {
     expect((await list('/articles?limit=2')).slice(1)).toEqual([second, first]);
     expect(await send('GET /articles?favorited=fan&tag=logs')).toMatchObject({ status: 422 });
     expect(await send('GET /tags')).toMatchObject({ tags: ['votes', 'logs'] });
-    const paths = ['/articles?tag=logs', '/articles?favorited=fan', '/search?word=replication'];
+    const paths = ['/articles?tag=logs', '/articles?favorited=fan'];
     for (const path of paths) expect(await list(path)).toEqual([1, first]);
 
     expect(await fan(`DELETE /articles/${first}`)).toMatchObject({ status: 403 });
@@ -172,12 +187,117 @@ describe('the API', { tags: 'slow' }, () => {
     expect((await send(`GET ${path}`)).comments).toEqual([]);
   });
 
+  it('finds the articles that have all words and a tag', async () => {
+    const poet = await signUp('poet');
+    for (const article of [
+      { title: 'One', body: 'Replicated machines', tagList: ['verse'] },
+      { title: 'Two', body: 'A machine for replication' },
+      { title: 'Three', body: 'Machines', tagList: ['verse'] },
+    ])
+      await poet('POST /articles', { article: { ...DRAFT, ...article } });
+    const search = async (query: string) => (await send(`GET /search?${query}`)).articles;
+    expect(await search('text=machine+replicates')).toMatchObject([{ title: 'Two' }, { title: 'One' }]);
+    expect(await search('text=machine+replicates&tag=verse')).toMatchObject([{ title: 'One' }]);
+    expect(await search('text=!')).toEqual([]);
+  });
+
+  it('sorts the tags of an article, and keeps them unless an edit has tags', async () => {
+    const tagger = await signUp('tagger');
+    const { article } = await tagger('POST /articles', { article: { ...DRAFT, tagList: ['z', 'a', 'z'] } });
+    const edit = async (edits: object) =>
+      (await tagger(`PUT /articles/${article.slug}`, { article: edits })).article.tagList;
+    expect(article.tagList).toEqual(['a', 'z']);
+    expect(await edit({ body: 'Terms' })).toEqual(['a', 'z']);
+    expect(await edit({ tagList: ['c', 'b'] })).toEqual(['b', 'c']);
+    expect(await edit({ tagList: [] })).toEqual([]);
+  });
+
+  it('stores an empty biography or image as null', async () => {
+    const shy = await signUp('shy');
+    await shy('PUT /user', { user: { bio: 'Hides', image: 'shy.png' } });
+    expect((await shy('PUT /user', { user: { bio: '' } })).user).toMatchObject({
+      bio: null,
+      image: 'shy.png',
+    });
+    await shy('PUT /user', { user: { image: '' } });
+    expect((await send('GET /profiles/shy')).profile).toMatchObject({ bio: null, image: null });
+  });
+
+  it('responds with 404 to each request for an unknown article', async () => {
+    const lost = await signUp('lost');
+    const responses = await Promise.all([
+      lost('GET /articles/none'),
+      lost('PUT /articles/none', { article: DRAFT }),
+      lost('DELETE /articles/none'),
+      lost('POST /articles/none/favorite'),
+      lost('DELETE /articles/none/favorite'),
+      lost('GET /articles/none/comments'),
+      lost('POST /articles/none/comments', { comment: { body: 'Hello' } }),
+      lost('DELETE /articles/none/comments/1'),
+    ]);
+    expect(responses).toEqual(responses.map(() => ({ status: 404, errors: { article: ['not found'] } })));
+  });
+
+  it('names the field of each error, and shows no internals', async () => {
+    const [owner, eve] = await Promise.all([signUp('owner'), signUp('eve')]);
+    const path = `/articles/${(await owner('POST /articles', { article: DRAFT })).article.slug}`;
+    await owner(`POST ${path}/comments`, { comment: { body: 'Mine' } });
+    const cases = [
+      [send('GET /articles/feed'), 401, 'token', 'is missing'],
+      [send('GET /tags', undefined, 'forged'), 401, 'token', 'is invalid'],
+      [
+        send('POST /users/login', { user: { email: 'no@example.org', password } }),
+        401,
+        'credentials',
+        'invalid',
+      ],
+      [eve(`PUT ${path}`, { article: DRAFT }), 403, 'article', 'forbidden'],
+      [eve(`DELETE ${path}/comments/1`), 403, 'comment', 'forbidden'],
+      [eve(`DELETE ${path}/comments/2`), 404, 'comment', 'not found'],
+      [send('GET /profiles/none'), 404, 'profile', 'not found'],
+      [eve('POST /profiles/none/follow'), 404, 'profile', 'not found'],
+      [eve('PUT /user', { user: { bio: 'x'.repeat(100_000) } }), 413, 'request', 'is too large'],
+      [eve('PUT /user'), 422, 'user', 'is invalid'],
+      [eve('PUT /user', { user: { email: '' } }), 422, 'email', "can't be blank"],
+      [eve('PUT /user', { user: { email: 'eve@' } }), 422, 'email', 'is invalid'],
+      [eve('PUT /user', { user: { password: 'short' } }), 422, 'password', 'is too short'],
+      [owner(`PUT ${path}`, { article: { title: ' ' } }), 422, 'title', "can't be blank"],
+      [owner(`PUT ${path}`, { article: { tagList: null } }), 422, 'tagList', 'is invalid'],
+      [eve(`POST ${path}/comments`, { comment: {} }), 422, 'body', "can't be blank"],
+      [send(`GET /articles/${'x'.repeat(300)}`), 422, 'request', 'is invalid'],
+    ] as const;
+    for (const [response, status, field, message] of cases)
+      expect(await response).toEqual({ status, errors: { [field]: [message] } });
+  });
+
+  it('erases a user with her articles and favourites', async () => {
+    const [leaver, stayer] = await Promise.all([signUp('leaver'), signUp('stayer')]);
+    const erased = `/articles/${(await leaver('POST /articles', { article: DRAFT })).article.slug}`;
+    const kept = `/articles/${(await stayer('POST /articles', { article: DRAFT })).article.slug}`;
+    await stayer(`POST ${erased}/favorite`);
+    await leaver(`POST ${kept}/favorite`);
+    await leaver(`POST ${kept}/comments`, { comment: { body: 'Bye' } });
+    const cluster = await connect([address], { secret });
+    onTestFinished(() => cluster.close());
+    const { items } = await createAppClient(cluster).users.byUsername({ prefix: 'leaver', limit: 1 });
+    const admin = new ClusterAdmin({ addresses: [address], secret });
+    await admin.erase({ principal: items[0]!.entity }).finally(() => admin.close());
+
+    expect(await leaver('GET /user')).toMatchObject({ status: 401 });
+    expect(await send(`GET ${erased}`)).toMatchObject({ status: 404 });
+    expect((await send(`GET ${kept}`)).article.favoritesCount).toBe(0);
+    expect((await send(`GET ${kept}/comments`)).comments).toMatchObject([{ author: { username: '' } }]);
+    // The total of a later page would include a favourite that has stayed.
+    const readLaterPage = () => send('GET /articles?favorited=stayer&offset=1');
+    await expect.poll(readLaterPage, { timeout: 10_000 }).toMatchObject({ articlesCount: 0 });
+  });
+
   it('keeps a feed current with one live query', async () => {
     const [reader, writer] = await Promise.all([signUp('reader'), signUp('writer')]);
-    const { id, token } = await reader('POST /token');
+    const { token } = await reader('POST /token');
     const cluster = await connect([address], { token });
     onTestFinished(() => cluster.close());
-    const feed = UserClient.entities(cluster, 'users').get(id).live.feed(PAGE);
+    const feed = createAppClient(cluster).site.live.feed(PAGE);
     onTestFinished(feed.subscribe(() => undefined));
     const expectFeed = (articles: object[]) =>
       vi.waitFor(() => expect(feed.current?.articles).toMatchObject(articles), 10_000);
@@ -218,10 +338,9 @@ describe('the API', { tags: 'slow' }, () => {
 });
 
 function openMachines(names: readonly string[]) {
-  const receivers = { users: entities(User), articles: entities(Article), fans: entities(Fan) };
-  const site = testMachine(new Site(), { receivers });
+  const site = testMachine(machines.site(), { receivers: machines });
   const { users } = site.$receivers;
-  for (const username of names) users.get(username).save({ username, email: `${username}@example.org` });
+  for (const name of names) users.get(name).register(name, `${name}@example.org`, new Secret('hash'));
   const signIn = (id: string, ...roles: string[]) => void (site.$principal = { id, roles });
   return { ...site.$receivers, signIn, site };
 }

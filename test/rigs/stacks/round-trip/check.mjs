@@ -47,8 +47,8 @@ async function call(method, path, token, body) {
 async function addData() {
   for (const [at, text] of TEXTS.entries()) {
     const account = { username: `user${at}`, email: `user${at}@example.org`, password: PASSWORD };
-    const user = { ...account, bio: text, image: at % 2 ? '' : null };
-    const { token } = (await call('POST', '/users', undefined, { user })).user;
+    const { token } = (await call('POST', '/users', undefined, { user: account })).user;
+    await call('PUT', '/user', token, { user: { bio: text, image: at % 2 ? text : null } });
     for (let other = 0; other < at; other++) await call('POST', `/profiles/user${other}/follow`, token);
     const article = { title: `Raft ${text}`, description: text, body: text, tagList: TEXTS.slice(0, at) };
     const { slug } = (await call('POST', '/articles', token, { article })).article;
@@ -61,7 +61,7 @@ async function addData() {
 async function readLists() {
   const user = { email: 'user3@example.org', password: PASSWORD };
   const { token } = (await call('POST', '/users/login', undefined, { user })).user;
-  const paths = ['/articles/feed', '/articles?favorited=user1', '/search?word=raft', '/tags'];
+  const paths = ['/articles/feed', '/articles?favorited=user1', '/search?text=raft', '/tags'];
   return Promise.all(paths.map((path) => call('GET', path, token)));
 }
 
