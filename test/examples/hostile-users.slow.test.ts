@@ -25,7 +25,7 @@ const EXPENSE = 'guide/workflows.md: Budget, Expense';
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'guide/users.md: wallets.ts': [PACKED, 'wallets.ts'],
   'guide/users.md: act-as.ts': [PACKED, 'act-as.ts'],
-  'reference/security.md: secure.ts': [PACKED, 'a token grants its roles'],
+  'reference/permissions.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
     '../../packages/decoraft/test/rpc/security.test.ts',
     'are selected from hundreds of groups by a mapping',
@@ -45,6 +45,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
 
 /** These only sign in the users of an attacked sample, and have no rule themselves. */
 const CALLERS = [
+  'guide/testing.md: wallet.test.ts',
   'guide/shop.md: vite.config.ts',
   'guide/workflows.md: expenses.ts',
   'guide/workflows.md: expense-test.ts',
@@ -112,7 +113,7 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(budget.left()).toBe(1_000);
 });
 
-attack('guide/model-your-data.md: Club', 'a stranger only joins with a current invitation', () => {
+attack('reference/permissions.md: Club', 'a stranger only joins with a current invitation', () => {
   const clubs = open(entities(printed.Club), user('ada'));
   const club = clubs.get('c');
   club.found();
@@ -207,7 +208,7 @@ attack('operations/erase.md: Profile, Email', 'a user cannot release the address
   expect(() => email.release('ada')).toThrow('internal');
 });
 
-attack('guide/users.md: Bill', 'a user cannot start or cancel a bill', () => {
+attack('reference/permissions.md: Bill', 'a user cannot start or cancel a bill', () => {
   const bill = open(entities(printed.Bill)).get('chess-1');
   expect(() => bill.start('eve')).toThrow(DENIED);
   expect(bill.cancel).toThrow(DENIED);
@@ -254,7 +255,7 @@ attack('guide/indexes.md: Story, Backlog', 'a user filters and searches only wit
   expect(() => stories.get('redder').save('red', details)).toThrow(DENIED);
 });
 
-attack('guide/import.md: Customer', 'a user imports no profile, and reads only its own', () => {
+attack('guide/dump.md: Customer', 'a user imports no profile, and reads only its own', () => {
   const customers = open(entities(printed.Customer));
   expect(customers.get('eve').read()).toBeUndefined();
   expect(() => customers.get('eve').importOnce({ name: 'Eve', joined: new Date(0) })).toThrow(DENIED);
@@ -277,7 +278,7 @@ attack('stacks/nextjs.md: Visits', 'a user only reads its own count', () => {
   expect(visits.get('ada').current).toThrow(DENIED);
 });
 
-for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'guide/users.md: // POST /api/token'])
+for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'concepts/security.md: // POST /api/token'])
   attack(route, 'a token needs a login, and has no roles', async (code) => {
     // Without its imports, its export and its types, the route is a plain script.
     const script = `${code.replaceAll(/^import .*|^export |: Request|\b!/gm, '')} POST(request)`;
@@ -293,7 +294,7 @@ for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'guide/users.md
   });
 
 attack(
-  "concepts/security.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
+  "reference/permissions.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
   'a user only reads prices',
   async (code) => {
     const cluster = await startWithOptions(code);

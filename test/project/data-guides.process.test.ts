@@ -10,7 +10,7 @@ import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { Project } from './project.js';
 
 const MIGRATIONS = 'docs/guide/migrations.md';
-const IMPORT = 'docs/guide/import.md';
+const IMPORT = 'docs/guide/dump.md';
 const PRINTED_ADDRESS = '127.0.0.1:2101';
 const LIMIT_MS = 120_000;
 

@@ -20,8 +20,8 @@ const toAnchor = (heading: string): string =>
 
 describe('the documentation', () => {
   it('names a test for each guarantee', () => {
-    const page = new URL('../../docs/reference/guarantees.md', import.meta.url);
-    const promises = readFileSync(page, 'utf8').split('## Fail-over')[0]!.match(/^- .*/gm)!;
+    const page = new URL('../../docs/concepts/guarantees.md', import.meta.url);
+    const promises = readFileSync(page, 'utf8').split('## Each guarantee and its test')[1]!.match(/^- .*/gm)!;
     const unguarded = promises.filter((line) => {
       const [, path, title = ''] = /\[Test\]\((.+?)\)(?:: “(.+)”)?$/.exec(line) ?? [];
       return !path || !readFileSync(new URL(path, page), 'utf8').includes(title);
@@ -134,7 +134,7 @@ describe('the documentation', () => {
     ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
     ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
     ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
-    ['quotas', 'docs/reference/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
+    ['quotas', 'docs/concepts/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
   ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
     const page = PAGES.get(path) ?? '';
     const wrong = Object.entries(defaults).filter(([name, value]) => {

@@ -230,7 +230,8 @@ it('a token grants its roles', async () => {
 });
 
 it('a machine is tested without a cluster', { tags: 'long' }, async () => {
-  expect(await run('node', '--import', 'tsx', '--test', 'leases.test.ts')).toContain('pass 1');
+  const files = ['wallet.test.ts', 'leases.test.ts'];
+  expect(await run('node', '--import', 'tsx', '--test', ...files)).toContain('pass 2');
 });
 
 it('a map and a counter need no machine class', async () => {

@@ -5,22 +5,17 @@ import { compile } from './judge.js';
 import { PAGES } from '../../support/documentation.js';
 import { MachineProject } from './machine-project.js';
 
-const SECTIONS = [
-  PAGES.get('docs/concepts/types.md')!.split('\n## ')[0]!,
-  PAGES.get('docs/reference/values-and-types.md')!.split('\n## Checks of types')[1]!.split('\n## ')[0]!,
-];
+const SECTION = PAGES.get('docs/concepts/values.md')!.split('\n## Checks of types')[1]!.split('\n## ')[0]!;
 const NOTHING = 'nothing';
 
 /** A type, an argument, and the value that the command receives; by default, the argument. */
 const ROWS: readonly (readonly string[])[] = [
-  ...SECTIONS.join('\n')
-    .match(/^\| `.*/gm)!
-    .map((row) =>
-      row
-        .split(/(?<!\\)\|/)
-        .slice(1, -1)
-        .map((cell) => cell.trim().replaceAll(/^`+ ?| ?`+$|\\/g, '')),
-    ),
+  ...SECTION.match(/^\| `.*/gm)!.map((row) =>
+    row
+      .split(/(?<!\\)\|/)
+      .slice(1, -1)
+      .map((cell) => cell.trim().replaceAll(/^`+ ?| ?`+$|\\/g, '')),
+  ),
   ['{ user: string } | { user: string; until: Date }', '{ user: "a", until: new Date(0) }'],
   ['{ from: Date } | { to: Date; by: string }', '{ from: new Date(0), to: new Date(1) }'],
   ['{ a: { b: 1 } } | { a: { c: bigint } }', '{ a: { b: 1, c: 2n, d: 3 } }', '{ a: { b: 1, c: 2n } }'],

@@ -40,7 +40,8 @@ export function loadSubjects(): Promise<readonly Subject[]> {
 export function readComparisons(): ReadonlyMap<string, readonly string[]> {
   const comparisons = [...PAGES].map(([page, text]) => {
     const sections = text.split(/^## /m).filter((section) => {
-      if (page.startsWith('docs/machines/')) return /^(Compared with|In each framework)/.test(section);
+      if (page.startsWith('docs/machines/'))
+        return /^(Compared with|Coming from|In each framework)/.test(section);
       // The rows of that page name their tests instead, which `documentation.test.ts` checks.
       return page.startsWith('docs/coming-from/') && page !== 'docs/coming-from/temporal.md';
     });

@@ -1,4 +1,4 @@
-/** The table "Users against each other" of docs/reference/security.md, for each way into a node. */
+/** The table "Users against each other" of docs/reference/permissions.md, for each way into a node. */
 import { DecoraftError } from 'decoraft';
 import {
   BEFORE_ALL_EVENTS,

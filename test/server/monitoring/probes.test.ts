@@ -287,7 +287,7 @@ describe('metrics', () => {
       )
       .join('');
     const names = source.match(/(?<=(?:gauge|counter|histogram)\(\s*')\w+/g) ?? [];
-    const page = PAGES.get('docs/reference/metrics.md') ?? '';
+    const page = PAGES.get('docs/operations/monitoring.md') ?? '';
     expect(names.length).toBeGreaterThan(30);
     expect(names.filter((name) => !page.includes(`\`${name.replace('decoraft_', '')}\``))).toEqual([]);
   });
