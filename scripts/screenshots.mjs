@@ -11,8 +11,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PAYMENT_PORT } from '../examples/shop/dist/addresses.js';
-import shopNodes from '../examples/shop/dist/dev-nodes.js';
 import { CheckoutClient } from '../examples/shop/dist/generated/checkout.client.js';
+import { Payments } from '../examples/shop/dist/generated/operations.js';
+import { machines as shopMachines } from '../examples/shop/dist/generated/server.js';
 import { ShowClient } from '../examples/shop/dist/generated/show.client.js';
 import { createPaymentServer } from '../examples/shop/dist/payment-server.js';
 import { until } from '../test/support/node-process.js';
@@ -47,9 +48,17 @@ try {
 }
 
 function startShopNode(id) {
-  const [options] = shopNodes;
-  const machines = { ...options.machines, queues: new Queues(), cron: new CronJobs() };
-  return startNode({ ...options, id, peers: PEERS, machines, secret, dataDir: join(directory, id) });
+  const services = { payments: new Payments(`http://127.0.0.1:${PAYMENT_PORT}`) };
+  const machines = { ...shopMachines, queues: new Queues(), cron: new CronJobs() };
+  return startNode({
+    id,
+    peers: PEERS,
+    console: 'open',
+    machines,
+    services,
+    secret,
+    dataDir: join(directory, id),
+  });
 }
 
 /** Two checkouts succeed. Then the payment provider has an outage. */

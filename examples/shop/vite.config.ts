@@ -15,6 +15,6 @@ const payments: Plugin = {
 const users = ['ada', 'grace', { id: 'sam', roles: ['staff'] }];
 
 export default defineConfig({
-  plugins: [decoraft({ nodes: 'src/dev-nodes.ts', users }), payments],
+  plugins: [decoraft({ program: 'src/dev.ts', users }), payments],
   build: { outDir: 'dist/site' },
 });

@@ -3,7 +3,7 @@
  *
  * `@decoraft/cli/vite`: add `plugins: [decoraft()]` to `vite.config.ts`. Generates when vite starts and, in a
  * dev server, after every change of an input file. Problems appear in the terminal and the browser overlay,
- * and fail a build. Also makes vite and vitest compile decorators, and can run nodes in the dev server.
+ * and fail a build. Also makes vite and vitest compile decorators, and can run a program with nodes.
  */
 import {
   createGenerator,
@@ -20,7 +20,7 @@ import { readEnvFile } from './credentials.js';
 import { DevLoop } from './dev/loop.js';
 import { describeNewReleases, describeProblem } from './report.js';
 import { type DevUser, type Middleware, serveTokens } from './dev/vite-login.js';
-import { DevNodes, type ModuleServer } from './dev/vite-nodes.js';
+import { isSource, Program } from './dev/program.js';
 
 /** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
 export interface ViteConfig {
@@ -34,7 +34,8 @@ export interface ViteConfig {
   };
 }
 
-export interface ViteServer extends ModuleServer {
+export interface ViteServer {
+  readonly resolvedUrls: { readonly local: readonly string[]; readonly network: readonly string[] } | null;
   /** `null` in vitest and in middleware mode. */
   readonly httpServer: { once(event: 'listening', listener: () => void): unknown } | null;
   readonly middlewares: { use(middleware: Middleware): unknown };
@@ -118,11 +119,11 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   /** Directory to search for machines, relative to vite's `root`. Default: `root`. */
   readonly cwd?: string;
   /**
-   * A module, relative to vite's `root`, whose default export is an array of `startNode` options. The dev
-   * server runs these nodes, allows its pages to connect, and switches the nodes to the new code when you save a
-   * file. Their secret is `DECORAFT_SECRET`, from the environment or from `.env`.
+   * The file that starts your nodes, relative to vite's `root`. The dev server runs it as `decoraft dev` does: with
+   * tsx, with the variables of `.env`, and with the new code when you save a file. The variable `PAGE_ORIGIN` has the
+   * origin of the dev server, for the option `origins` of `startNode`.
    */
-  readonly nodes?: string;
+  readonly program?: string;
   /**
    * Users to sign in with during development: IDs, or `{ id, roles }`. The dev server responds to
    * `/@decoraft/token/ID` with a token, valid for a day, but only to its own computer. Without
@@ -145,7 +146,7 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
     // external.
     config: () => ({
       oxc: { decorator: { legacy: true } },
-      ssr: { external: ['decoraft', '@decoraft/collections'] },
+      ssr: { external: ['decoraft', '@decoraft/better-auth', '@decoraft/collections'] },
     }),
     configResolved: (config) => void (run = new Run(config, options)),
     configureServer: (server) => getRun().serve(server),
@@ -172,17 +173,17 @@ class Run {
   readonly #config: ViteConfig;
   readonly #cwd: string;
   readonly #generator;
-  #inputs: ReadonlySet<string> = new Set();
+  #inputs: readonly string[] = [];
   #outputs: ReadonlySet<string> = new Set();
   #error: ViteError | undefined;
   #loop: DevLoop | undefined;
-  readonly #nodesPath: string | undefined;
+  readonly #programPath: string | undefined;
   readonly #users: readonly DevUser[] | undefined;
-  #nodes: DevNodes | undefined;
+  #program: Program | undefined;
 
-  constructor(config: ViteConfig, { cwd = '.', nodes, users, ...options }: DecoraftOptions) {
+  constructor(config: ViteConfig, { cwd = '.', program, users, ...options }: DecoraftOptions) {
     this.#config = config;
-    this.#nodesPath = nodes && resolve(config.root, nodes);
+    this.#programPath = program;
     this.#users = users;
     this.isBuild = config.command === 'build';
     // The watcher must report the same paths as the generator.
@@ -200,16 +201,17 @@ class Run {
 
   async serve(server: ViteServer): Promise<void> {
     const { logger } = this.#config;
+    const fail = (message: string): void => {
+      logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
+      this.#updateOverlay(server, { plugin: PLUGIN_NAME, message });
+    };
     const loop = new DevLoop(this.#generator, {
       generated: (result) => this.#report(server, result),
       written: (_, { written }) => {
         for (const line of describeNewReleases(written, this.#cwd)) logger.info(`${PLUGIN_NAME}: ${line}`);
       },
       offered: (names) => logger.info(`${PLUGIN_NAME}: switching to the new code of ${names.join(', ')}`),
-      failed: (message) => {
-        logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
-        this.#updateOverlay(server, { plugin: PLUGIN_NAME, message });
-      },
+      failed: fail,
     });
     this.#loop = loop;
     server.watcher.add([this.#cwd]);
@@ -220,37 +222,48 @@ class Run {
     // Pages opened later show the current problem, too.
     server.ws.on('connection', () => this.#showError(server));
     await loop.run();
-    let secret = process.env['DECORAFT_SECRET'] ?? readEnvFile(this.#config.root)['DECORAFT_SECRET'];
-    if (this.#users) server.middlewares.use(serveTokens(this.#users, (secret ??= createSecret())));
+    const variables: NodeJS.ProcessEnv = {};
+    if (this.#users) {
+      const { DECORAFT_SECRET: secret = createSecret() } = {
+        ...readEnvFile(this.#config.root),
+        ...process.env,
+      };
+      variables['DECORAFT_SECRET'] = secret;
+      server.middlewares.use(serveTokens(this.#users, secret));
+    }
     server.httpServer?.once('listening', () => {
-      if (!this.#nodesPath) return;
-      this.#nodes = new DevNodes(server, this.#nodesPath, secret, (line) => logger.info(line));
-      void loop.run(this.#nodes);
+      if (!this.#programPath) return;
+      const url = server.resolvedUrls?.local[0] ?? server.resolvedUrls?.network[0];
+      this.#program = new Program(this.#programPath, {
+        cwd: resolve(realpathSync(this.#config.root)),
+        hasPage: true,
+        variables: { ...variables, PAGE_ORIGIN: url && new URL(url).origin },
+        print: (line) => logger.info(`${PLUGIN_NAME}: ${line}`),
+        printError: fail,
+      });
+      void loop.run(this.#program);
     });
   }
 
   async end(): Promise<void> {
     await this.#loop?.close();
-    await this.#nodes?.stop();
+    await this.#program?.close();
   }
 
   /**
    * New and removed files always matter: they may declare machines. Changes of other files matter only if
-   * they are inputs or code of the nodes, or if there is a problem that they may fix.
+   * they are inputs or code of the program, or if there is a problem that they may fix.
    */
   #isRelevant(event: string, path: string): boolean {
-    if (this.#outputs.has(path)) return false;
-    if (this.#nodes?.uses(path)) return true;
-    if (!/\.([cm]?tsx?|json)$/.test(path)) return false;
-    return (
-      event !== 'change' || this.#inputs.has(path) || path.endsWith('.json') || this.#error !== undefined
-    );
+    if (this.#outputs.has(path) || !isSource(path, this.#inputs)) return false;
+    if (event !== 'change' || this.#error || path.endsWith('.json')) return true;
+    return this.#inputs.includes(path) || this.#program?.mayImport(path) === true;
   }
 
   #report(server: ViteServer, result: GenerateResult): void {
     const { logger } = this.#config;
     const error = toViteError(result, this.#cwd);
-    this.#inputs = new Set(result.inputs);
+    this.#inputs = result.inputs;
     if (!error) this.#outputs = new Set(result.files.map(({ path }) => path));
     server.watcher.add(result.inputs);
     for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });

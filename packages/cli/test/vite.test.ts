@@ -1,6 +1,6 @@
-import { getErrorMessage, stableHash } from 'decoraft/internal/base';
+import { getErrorMessage } from 'decoraft/internal/base';
 import { connect, MachineClient } from 'decoraft/internal/client';
-import { createToken } from 'decoraft/server';
+import { createSecret, createToken } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { build, createLogger, createServer, type Plugin, type ViteDevServer } from 'vite';
@@ -155,37 +155,50 @@ describe('vite dev', () => {
   });
 });
 
+const TODOS = `import { cmd, qry, StateMachine } from 'decoraft';
+
+export class Todos extends StateMachine {
+  static readonly entities = 'todos';
+  static override readonly access = 'owner';
+  private titles: string[] = [];
+
+  @cmd add(title: string): void {
+    this.titles.push(title);
+  }
+
+  @qry list(): string {
+    return this.titles.join();
+  }
+}
+`;
+
 class TodosClient extends MachineClient {
-  add = (title: string, user = 'ada') => this.command('add', [user, title]);
-  list = (user: string) => this.query('list', [user]);
+  add = (title: string) => this.command('add', ['ada', title]);
+  list = () => this.query('list', ['ada']);
 }
 
-/** Creates the project of `init --react`, and starts its dev server. */
-async function startReactProject() {
-  const workspace = new Workspace().install();
-  expect(await workspace.run('init', '--react')).toMatchObject({ code: 0, errors: '' });
-  const edit = (path: string, from: string | RegExp, to: string): void =>
-    workspace.write(path, workspace.read(path).replace(from, to));
+/** Starts a dev server with a program that runs `Todos`. */
+async function startWithProgram(files: Readonly<Record<string, string>> = {}) {
   const peers = await freePeers(['dev']);
-  workspace.write('src/peers.ts', `export const peers = ${JSON.stringify(peers)};`);
-  edit(
-    'src/dev-nodes.ts',
-    /\bid,/,
-    `id, logger: { log() {} }, dataDir: ${JSON.stringify(workspace.path('data/'))} + id,`,
-  );
-  // The plugin must make decorators compile by itself.
-  edit('tsconfig.json', '"experimentalDecorators": true,', '');
+  const workspace = createPage({
+    ...files,
+    'package.json': '{ "type": "module" }',
+    'todos.machine.ts': TODOS,
+    'peers.ts': `export const peers = ${JSON.stringify(peers)};`,
+    'node.ts': `import { startNode } from 'decoraft/server';
+import { machines } from './generated/server.js';
+import { peers } from './peers.js';
+
+await startNode({ id: 'dev', peers, machines, logger: { log() {} } });
+`,
+  });
   const { messages, logger } = createRecordingLogger();
+  const users = ['ada', 'grace', { id: 'sam', roles: ['decoraft:backend'] }];
   const server = await createServer({
     root: workspace.root,
     configFile: false,
     customLogger: logger,
-    plugins: [
-      decoraft({
-        nodes: 'src/dev-nodes.ts',
-        users: ['ada', 'grace', { id: 'sam', roles: ['decoraft:backend'] }],
-      }),
-    ],
+    plugins: [decoraft({ program: 'node.ts', users })],
     server: { port: 0, host: '127.0.0.1' },
     optimizeDeps: { noDiscovery: true },
   });
@@ -193,65 +206,48 @@ async function startReactProject() {
   await server.listen();
   const fetchToken = (id: string, headers = {}) =>
     fetch(`${server.resolvedUrls!.local[0]}@decoraft/token/${id}`, { headers });
-  const signIn = (token?: string) => connect(Object.values(peers), { token, connectTimeoutMs: 90_000 });
-  return { workspace, messages, fetchToken, signIn };
+  const signIn = async (token: string) => {
+    const cluster = await connect(Object.values(peers), { token, connectTimeoutMs: 90_000 });
+    onTestFinished(() => cluster.close());
+    return new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
+  };
+  const signInAs = async (id: string) => signIn(await (await fetchToken(id)).text());
+  return { workspace, messages, fetchToken, signIn, signInAs };
 }
 
-test(
-  'the project of init --react keeps two users and a stranger apart, with the secret in .env',
-  { tags: 'long' },
-  async () => {
-    const { fetchToken, signIn, workspace } = await startReactProject();
-    const [secret = ''] = /\w{64}/.exec(workspace.read('.env')) ?? [];
-    await using first = await signIn(await createToken({ secret, id: 'ada' }));
-    await using second = await signIn(await (await fetchToken('grace')).text());
-    const ada = new TodosClient(first, 'todos', { timeoutMs: 90_000 });
-    const grace = new TodosClient(second, 'todos', { timeoutMs: 90_000 });
-    await expect(signIn()).rejects.toMatchObject({ code: 'Unauthenticated' });
-    expect((await fetchToken('eve')).status).toBe(403);
-    expect((await fetchToken('ada', { 'x-forwarded-for': '192.0.2.1' })).status).toBe(403);
-
-    await expect(grace.list('ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
-    await expect(grace.add('spam', 'ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
-    await expect(grace.add('x'.repeat(201), 'grace')).rejects.toThrow('200 characters');
-    await using backend = await signIn(await (await fetchToken('sam')).text());
-    expect(await new TodosClient(backend, 'todos', { timeoutMs: 90_000 }).list('grace')).toEqual([]);
-    await ada.add('mine');
-    expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
-  },
-);
+test('only the listed users get tokens, which have the secret in .env', { tags: 'long' }, async () => {
+  const secret = createSecret();
+  const { fetchToken, signIn, signInAs } = await startWithProgram({ '.env': `DECORAFT_SECRET=${secret}` });
+  const ada = await signIn(await createToken({ secret, id: 'ada' }));
+  await ada.add('mine');
+  await expect((await signInAs('grace')).list()).rejects.toMatchObject({ code: 'PermissionDenied' });
+  expect(await (await signInAs('sam')).list()).toBe('mine');
+  expect((await fetchToken('eve')).status).toBe(403);
+  expect((await fetchToken('ada', { 'x-forwarded-for': '192.0.2.1' })).status).toBe(403);
+});
 
 test(
-  'the project of init --react runs a node, which switches to a saved machine and keeps its state',
+  'the program switches to a saved machine, and restarts only for its own files',
   { tags: 'long' },
   async () => {
-    const { fetchToken, messages, signIn, workspace } = await startReactProject();
-    await using cluster = await signIn(await (await fetchToken('ada')).text());
-    const todos = new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
-    const list = cluster.live({
-      machine: 'todos',
-      name: 'list',
-      operation: stableHash('list'),
-      args: ['ada'],
-    });
-    list.subscribe(() => undefined);
+    const { messages, signInAs, workspace } = await startWithProgram();
+    const todos = await signInAs('ada');
     await todos.add('old');
 
-    const machinePath = 'src/todos.machine.ts';
-    const changed = workspace
-      .read(machinePath)
-      .replace('{ id, title,', '{ id, title: title.toUpperCase(),')
-      .replace('values()]', 'values()].map((item) => ({ ...item, id: -item.id }))');
-    workspace.write(machinePath, `${changed}throw new Error('does not load');`);
+    const changed = TODOS.replace('push(title)', 'push(title.toUpperCase())').replace('join()', "join('+')");
+    workspace.write('todos.machine.ts', `${changed}throw new Error('does not load');`);
     await until(() => messages.join().includes('does not load'));
-    await todos.add('still running');
-    workspace.write(machinePath, changed);
-    await expect.poll(() => list.current).toMatchObject([{ id: -1 }, { id: -2 }]);
+    await todos.add('running');
+    workspace.write('new-page.ts', PAGE);
+    workspace.write('todos.machine.ts', changed);
+    await expect.poll(() => todos.list()).toBe('old+running');
     await todos.add('new');
-    await expect
-      .poll(() => list.current)
-      .toMatchObject([{ title: 'old' }, { title: 'still running' }, { title: 'NEW' }]);
     expect(messages).toContain('decoraft: switching to the new code of Todos');
+    expect(messages).not.toContain('decoraft: Restarting node.ts');
+
+    workspace.write('peers.ts', `${workspace.read('peers.ts')}\n`);
+    await until(() => messages.includes('decoraft: Restarting node.ts'));
+    expect(await todos.list()).toBe('old+running+NEW');
   },
 );
 
