@@ -20,7 +20,7 @@ const program = new Command('npm run create --')
       'package.json, only adds or updates the packages.',
   )
   .argument('<dir>', 'The directory of the project, such as ../my-app.')
-  .option('--react', 'Create a React page with live state.')
+  .option('--react', 'Create a React application with a login, teams and a live list.')
   .showHelpAfterError()
   .parse();
 
@@ -37,6 +37,9 @@ function create(directory, isReact) {
   addPackages(directory, isReact);
   console.log('Installing…');
   install(directory);
+  // `decoraft init` could not read these machines before their packages were installed.
+  if (nextSteps && isReact)
+    run([process.execPath, 'node_modules/@decoraft/cli/dist/main.js', 'generate'], { cwd: directory });
   console.log(
     `\nDecoraft is installed from ${relative(cwd, join(directory, 'vendor'))}. Commit that folder.`,
   );

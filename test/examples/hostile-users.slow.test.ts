@@ -1,4 +1,6 @@
 /** Readers copy samples. So each sample that has users is attacked here, as its page prints it. */
+import { authMachines } from '@decoraft/better-auth/server';
+import { testAuth } from '@decoraft/better-auth/testing';
 import { Locks, ReplicatedMap } from '@decoraft/collections';
 import { Lock, ReplicatedMapClient } from '@decoraft/collections/client';
 import { entities } from 'decoraft/server';
@@ -214,7 +216,17 @@ attack('reference/permissions.md: Bill', 'a user cannot start or cancel a bill',
   expect(bill.cancel).toThrow(DENIED);
 });
 
-attack('guide/getting-started.md: Counter', 'a user cannot change, read or follow it', () => {
+attack('guide/getting-started.md: Goal', 'a user reaches only the goal of her own team', () => {
+  const goals: Printed = testMachine(entities(printed.Goal), { name: 'goals', receivers: authMachines });
+  testAuth(goals).addMember('eve', 'blue');
+  goals.$principal = user('eve');
+  goals.get('blue').write('Win');
+  expect(() => goals.get('blue').write('x'.repeat(101))).toThrow('100 characters');
+  for (const call of [() => goals.get('red').write('Lose'), goals.get('red').read])
+    expect(call).toThrow(DENIED);
+});
+
+attack('guide/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
   const counter = open(new printed.Counter());
   for (const call of [() => counter.add(1), counter.current, counter.onChanged]) expect(call).toThrow(DENIED);
 });

@@ -16,13 +16,23 @@ const FILES: Readonly<Record<Platform, Readonly<Record<string, string>>>> = {
 /** Leaves room for the suffixes that Kubernetes adds to a name of at most 63 characters. */
 const MAX_SERVICE_CHARACTERS = 40;
 
-/** Returns the files that deploy a package, by path. */
+/** Marks the lines of a template that only a project with a web server needs. */
+const WEB_LINE = /^#web (.*\r?\n)/gm;
+
+/**
+ * Returns the files that deploy a package, by path.
+ *
+ * @param servesPage Whether its program also serves a page and a login, as that of the React starter does.
+ */
 export function readDeploymentFiles(
   platforms: readonly Platform[],
   packageName: string,
+  servesPage: boolean,
 ): ReadonlyMap<string, string> {
-  const fill = (text: string): string => text.replaceAll('{{service}}', toServiceName(packageName));
+  const fill = (text: string): string =>
+    text.replaceAll(WEB_LINE, servesPage ? '$1' : '').replaceAll('{{service}}', toServiceName(packageName));
   const files = platforms.flatMap((platform) => Object.entries(FILES[platform]));
+  if (servesPage && platforms.includes('docker')) files.push(['Caddyfile', 'docker/Caddyfile']);
   return new Map(files.map(([path, template]) => [fill(path), fill(read(template))]));
 }
 

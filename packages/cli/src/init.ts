@@ -24,7 +24,8 @@ export const initCommand: CliCommand<InitOptions> = {
           'a script that calls them, and a test with simulated faults. Then prints the next steps. Writes ' +
           'nothing if one of the files already exists.\n\n' +
           'If the directory has a package.json, --docker, --kubernetes and --systemd add only their own ' +
-          'files, and keep those that exist.\n\n' +
+          'files, and keep those that exist. With --react, or if the project has the src/server/web.ts of that ' +
+          'starter, they also deploy the page.\n\n' +
           'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
       )
       .argument('[dir]', 'Default: the current directory.')
@@ -33,10 +34,7 @@ export const initCommand: CliCommand<InitOptions> = {
         'The name of the new package. Default: the name of the directory.',
         parsePackageName,
       )
-      .option(
-        '--react',
-        'Create a React page with live state instead, which Vite serves together with a node.',
-      )
+      .option('--react', 'Create a React application instead, with a login, teams and a live list.')
       .option('--docker', 'Add a Dockerfile, and compose.yaml with three nodes.')
       .option(
         '--kubernetes',
@@ -54,7 +52,8 @@ async function run(
   const directory = resolveArgument(terminal.cwd, given);
   const { name = getPackageName(basename(directory)), react: isReact = false } = options;
   const platforms = PLATFORMS.filter((platform) => options[platform]);
-  const deployment = readDeploymentFiles(platforms, name);
+  const servesPage = isReact || existsSync(join(directory, 'src/server/web.ts'));
+  const deployment = readDeploymentFiles(platforms, name, servesPage);
   if (deployment.size > 0 && existsSync(join(directory, 'package.json'))) {
     writeMissing(deployment, directory, terminal);
     terminal.print('The files expect src/node.ts to call startNode without id, peers and dataDir.');
@@ -75,8 +74,11 @@ async function run(
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
   writeMissing(deployment, directory, terminal);
-  const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
-  if (write(result, terminal) !== EXIT.done) return EXIT.failed;
+  // The machines of the React starter import a package, which is not installed yet. Vite generates their code.
+  if (!isReact) {
+    const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
+    if (write(result, terminal) !== EXIT.done) return EXIT.failed;
+  }
   for (const line of nextSteps(directory, isReact, terminal)) terminal.print(line);
   if (deployment.size > 0)
     terminal.print('  npm run release     keeps the code; run it before each deployment');
@@ -101,10 +103,13 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
     'Next:',
     // For a version that was never published, `npm install` could download a stranger's packages.
     ...(readManifest().isReleased ? [...enter, ...listInstallSteps()] : [create, ...enter]),
-    '  npm test            tests the machine with simulated faults',
     ...(isReact
-      ? ['  npm start           serves the page and runs a node']
+      ? [
+          '  npm test            tests the machines and their access rules',
+          '  npm start           serves the page and the login, and runs a node',
+        ]
       : [
+          '  npm test            tests the machine with simulated faults',
           '  npm start           starts a cluster of three nodes on this machine',
           '  npm run dev         starts one node, which runs your new code when you save a file',
           '  npm run client      calls the cluster; run it in another terminal',
@@ -174,6 +179,7 @@ const OUTPUT_NAMES: ReadonlyMap<string, string> = new Map([
   ['_gitignore', '.gitignore'],
   ['_prettierignore', '.prettierignore'],
   ['_env', '.env'],
+  ['_AGENTS.md', 'AGENTS.md'],
 ]);
 
 function getOutputName(path: string): string {

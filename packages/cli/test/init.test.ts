@@ -9,6 +9,7 @@ const EXPECTED_FILES = [
   '.env',
   '.gitignore',
   '.prettierignore',
+  'AGENTS.md',
   'README.md',
   'decoraft.lock.json',
   'package.json',
@@ -147,6 +148,23 @@ describe('decoraft init', () => {
     const { variables, volumePath } = unit.describe(0, []);
     expect(unit.replicas).toBe(3);
     expect(variables).toMatchObject({ DECORAFT_DATA: `${volumePath}/decoraft`, NODE_ENV: 'production' });
+  });
+
+  test('deploys a page only for a project with the web server of the React starter', async () => {
+    const backend = new Workspace({ 'package.json': '{}' });
+    const web = new Workspace({ 'package.json': '{}', 'src/server/web.ts': '' });
+    for (const workspace of [backend, web])
+      await workspace.run('init', '--docker', '--kubernetes', '--systemd', '--name', 'shop');
+    for (const path of ['compose.yaml', 'kubernetes.yaml', 'shop.service']) {
+      expect(backend.read(path)).not.toMatch(/#web|PAGE_ORIGIN/);
+      expect(web.read(path)).toMatch(/BETTER_AUTH_SECRET[^]*PAGE_ORIGIN/);
+    }
+    expect(web.read('Dockerfile')).toMatch(/^RUN npx vite build$/m);
+    expect(web.has('Caddyfile')).toBe(true);
+    expect(parse(web.read('compose.yaml'), { merge: true })).toHaveProperty('services.proxy.image');
+    const documents = parseAllDocuments(web.read('kubernetes.yaml'));
+    expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
+    expect(documents.map((document) => document.get('kind'))).toContain('Ingress');
   });
 
   test('ignores other files in the directory', async () => {

@@ -1,5 +1,5 @@
 /** With the default quotas, a busy person could continue like this forever. */
-import { Secret } from 'decoraft';
+import { cmd, Secret, StateMachine } from 'decoraft';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
@@ -16,31 +16,28 @@ import {
   Show,
 } from '../../../examples/shop/src/generated/operations.js';
 import { ShowClient } from '../../../examples/shop/src/generated/show.client.js';
-import { Todos } from '../../../packages/cli/templates-react/src/todos.machine.js';
 import { call } from '../../rigs/swarm/feature.js';
 import { Arena } from './arena.js';
 import '../../support/shop-drafts.js';
 
 const CLICKS_PER_HOUR = 4 * 3_600;
 
-defineOperations(
-  Todos,
-  `
-machine Todos
-cmd add(title: string): number
-cmd setDone(id: number, isDone: boolean): void
-cmd remove(id: number): void
-qry list(): { id: number; title: string; isDone: boolean }[]
-`,
-);
+class Todos extends StateMachine {
+  static override readonly access = 'owner';
+  private readonly titles: string[] = [];
 
-it('a user of the starter fills its list with the longest titles, and meets no limit', async () => {
+  @cmd add(title: string): number {
+    return this.titles.push(title);
+  }
+}
+
+defineOperations(Todos, 'machine Todos\ncmd add(title: string): number');
+
+it('a user fills a list with long titles, and meets no limit', async () => {
   const arena = await Arena.start({ machines: { todos: entities(Todos) } });
   const list = call((await arena.signIn('ada')).client, 'todos', 'ada');
   await expectNoLimit(arena, async (click) => {
     for (let id = 1; id <= 500; id++) await click(list.run('add', 'x'.repeat(200)));
-    await click(list.run('setDone', 1, true));
-    await click(list.run('remove', 1));
   });
 });
 

@@ -4,12 +4,17 @@
 #   docker compose up --build --wait
 #   docker compose run --rm --build decoraft status
 #
+#web # The page is at http://localhost. On a server, add SITE=https://app.example.org to .env.
+#web # Caddy then obtains a certificate for that name.
+#web #
 # To add a node, copy node-3 and its volume.
 name: '{{service}}'
 
 x-environment: &environment
   DECORAFT_PEERS: nodes:2100?expect=3
   DECORAFT_SECRET: ${DECORAFT_SECRET:?put the output of npx decoraft secret into .env}
+#web   BETTER_AUTH_SECRET: ${BETTER_AUTH_SECRET:?put another output of npx decoraft secret into .env}
+#web   PAGE_ORIGIN: ${SITE:-http://localhost}
 
 x-node: &node # All nodes run the image that node-1 builds.
   image: ${COMPOSE_PROJECT_NAME}-node
@@ -54,6 +59,13 @@ services:
       DECORAFT_ADVERTISE: node-3:2100
     ports: ['127.0.0.1:2103:2100']
     volumes: ['data-3:/data']
+#web   proxy:
+#web     image: caddy:2
+#web     restart: unless-stopped
+#web     environment:
+#web       SITE: ${SITE:-http://localhost}
+#web     ports: ['80:80', '443:443']
+#web     volumes: ['./Caddyfile:/etc/caddy/Caddyfile:ro', 'certificates:/data']
   # The command line, in the network of the nodes. Its profile keeps `docker compose up` from starting it.
   decoraft:
     profiles: [tools]
@@ -64,6 +76,7 @@ services:
       DECORAFT_ADDRESSES: node-1:2100,node-2:2100,node-3:2100
 
 volumes:
+#web   certificates:
   data-1:
   data-2:
   data-3:

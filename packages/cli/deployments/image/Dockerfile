@@ -7,6 +7,7 @@ RUN npm ci
 # Fails for stale generated files too. Run `npx decoraft release` before the build, and commit its files.
 RUN npx decoraft release --check
 RUN npx tsc --noEmit false --rootDir src --outDir dist
+#web RUN npx vite build
 
 FROM build AS pruned
 RUN npm prune --omit=dev
@@ -23,5 +24,7 @@ ENV NODE_ENV=production
 ENV DECORAFT_DATA=/data/decoraft
 VOLUME /data
 EXPOSE 2100
+#web # The page, the login, and the WebSocket of the page.
+#web EXPOSE 3000
 # Without npm or a shell in between, so that the node receives SIGTERM.
 CMD ["node", "dist/node.js"]

@@ -1,8 +1,11 @@
 # Run `npx decoraft release`, build and push the image, set `image` below, and run:
 #
 #   npx decoraft secret | tr -d '\n' | kubectl create secret generic {{service}} --from-file=DECORAFT_SECRET=/dev/stdin
+#web #   npx decoraft secret | tr -d '\n' | kubectl create secret generic {{service}}-login --from-file=BETTER_AUTH_SECRET=/dev/stdin
 #   kubectl apply -f kubernetes.yaml
 #
+#web # First replace app.example.org with the host of your page. The Ingress needs its certificate in {{service}}-tls,
+#web # and its controller needs the label below.
 # Clients connect to {{service}}:2100. Their pods need the label `{{service}}-client: 'true'`: see the NetworkPolicy.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -44,6 +47,8 @@ spec:
           ports:
             - name: decoraft
               containerPort: 2100
+#web             - name: web
+#web               containerPort: 3000
           env:
             - name: NAMESPACE
               valueFrom:
@@ -63,6 +68,13 @@ spec:
                 secretKeyRef:
                   name: '{{service}}'
                   key: DECORAFT_SECRET
+#web             - name: BETTER_AUTH_SECRET
+#web               valueFrom:
+#web                 secretKeyRef:
+#web                   name: '{{service}}-login'
+#web                   key: BETTER_AUTH_SECRET
+#web             - name: PAGE_ORIGIN
+#web               value: https://app.example.org
           startupProbe:
             httpGet: { path: /livez, port: decoraft }
             periodSeconds: 2
@@ -118,6 +130,25 @@ spec:
   ports:
     - name: decoraft
       port: 2100
+#web     - name: web
+#web       port: 3000
+#web ---
+#web apiVersion: networking.k8s.io/v1
+#web kind: Ingress
+#web metadata:
+#web   name: '{{service}}'
+#web spec:
+#web   tls:
+#web     - hosts: [app.example.org]
+#web       secretName: '{{service}}-tls'
+#web   rules:
+#web     - host: app.example.org
+#web       http:
+#web         paths:
+#web           - path: /
+#web             pathType: Prefix
+#web             backend:
+#web               service: { name: '{{service}}', port: { name: web } }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -150,3 +181,4 @@ spec:
               '{{service}}-client': 'true'
       ports:
         - port: decoraft
+#web         - port: web

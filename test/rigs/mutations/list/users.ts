@@ -202,6 +202,20 @@ export const USERS: readonly Mutation[] = [
     replace: 'REFUSAL_WORK_MS = 0',
   },
   {
+    name: 'starter: every route of a team is open',
+    test: 'test/examples/starter.process.test.ts',
+    file: 'packages/cli/templates-react/src/server/auth.ts',
+    find: '!TEAM_ROUTES.includes(path)',
+    replace: 'TEAM_ROUTES.length === 0',
+  },
+  {
+    name: 'starter: the login reads large bodies',
+    test: 'test/examples/starter.process.test.ts',
+    file: 'packages/cli/templates-react/src/server/web.ts',
+    find: "limit: '4kb'",
+    replace: "limit: '4mb'",
+  },
+  {
     name: 'slow hosts: a user pays for the elapsed time',
     test: 'test/rpc/limits/ordinary-users.slow.test.ts',
     file: 'packages/decoraft/src/rpc/security/quotas.ts',

@@ -1,67 +1,138 @@
+/** The React starter in Chromium, as "Getting started" and "Deploy" describe it. */
+import { connect } from 'decoraft/client';
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { freePeers, until } from '../../../support/node-process.js';
-import { findChromium, Page } from '../../../web/chromium.js';
+import { until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
+import { User } from './user.mjs';
 
-const FRONT_PAGE = 'site/front-page.md';
-const reader = await createReader(FRONT_PAGE);
+const PASSWORD = 'correct horse battery';
+const TITLES = ['Book the room', 'Write the announcement', 'Order the cake', 'Rehearse the demo'];
+const [ROOM, ANNOUNCEMENT, CAKE, DEMO] = TITLES;
 
-void test('the commands of the front page start an app that shows the messages of its machine', async (context) => {
-  const text = readFileSync(new URL(`../../../../${FRONT_PAGE}`, import.meta.url), 'utf8');
-  const [, create, start] = /```sh\n(.*)\n(.*)\n```/.exec(text);
-  await reader.run(create);
-  reader.save('../my-app/src/peers.ts', `export const peers = ${JSON.stringify(await freePeers(['dev']))};`);
-  const [url] = await reader.start(start).waitFor(/http:\/\/localhost:\d+\/$/m);
-  const page = await Page.open(findChromium(), url);
-  context.after(() => page.close());
-  const find = (selector) => `document.querySelector('${selector}')`;
-  // Evaluating fails while the page reloads.
-  const waitFor = (selector) =>
-    until(selector, () => page.evaluate(`${find(selector)}?.textContent`).catch(() => undefined));
-  const click = (selector) => page.evaluate(`${find(selector)}.click()`);
+const guide = await createReader('docs/guide/getting-started.md', { ports: [2100, 3000] });
+const deploy = await createReader('docs/operations/deploy.md', {
+  ports: [2101, 2102, 2103, 3001, 3002, 3003],
+});
+const getUrl = (port) => `http://localhost:${deploy.port(port)}`;
 
-  await waitFor('.users');
-  await click('.users button');
-  await waitFor('.live');
-  await click('form button');
-  assert.equal(await waitFor('[role=alert]'), 'Enter a title first.');
-  await page.evaluate(`${find('form input')}.focus()`);
-  await page.send('Input.insertText', { text: 'Ship it' });
-  await click('form button');
-  assert.equal(await waitFor('li span'), 'Ship it');
-  assert.equal(await page.evaluate(find('[role=alert]')), null);
-  await click('li input');
-  await waitFor('li :checked + span');
-  for (const [user, shown] of [
-    ['last', 'section .note'],
-    ['first', 'li span'],
-  ]) {
-    await click('.note button');
-    await waitFor('.users');
-    await click(`.users :${user}-child`);
-    await waitFor(shown);
-  }
-  await click('li button');
-  assert.equal(await waitFor('section .note'), 'Nothing to do yet.');
+void test('one command runs the starter with its login, and a saved machine reaches the page', async (context) => {
+  Object.assign(guide.env, { PORT: guide.port(3000), DECORAFT_LISTEN: `127.0.0.1:${guide.port(2100)}` });
+  const [vite] = (await guide.follow('Start a project')).servers;
+  context.after(() => vite.kill());
+  deploy.cwd = guide.cwd;
+  // The page opens before the node runs.
+  const [url] = await vite.waitFor(/http:\/\/localhost:\d+\/$/m);
+  const ada = await User.open(context, url);
+  await ada.signUp('Ada', 'ada@example.org', PASSWORD);
+  await ada.createTeam('Launch');
+  await ada.submit({ title: ' ' });
+  await ada.see('Enter a title first.');
+
+  await guide.follow('Write a machine', 'Call it from the page');
+  await vite.waitFor(/Restarting[^]*Console:/);
+  const [, imported, element] = guide.blocks('Call it from the page');
+  const app = guide.read('src/page/app.tsx');
+  guide.save('src/page/app.tsx', imported.code + app.replace('</main>', `${element.code}</main>`));
+  context.after(() => guide.save('src/page/app.tsx', app));
+  await ada.see('No goal yet');
+  await ada.submit({ goal: 'Ship it' });
+  await ada.see('Ship it');
+  await guide.follow('Check your work');
 });
 
-void test('the app passes its own checks, and its build has no login without a token', async () => {
-  await reader.run('cd ../my-app');
-  await reader.run('npm run check && npm test && VITE_NODES=wss://nodes.example.org npm run build');
-  await reader.run(
-    '. ./.env && grep -rq nodes.example.org dist && ! grep -rqE "@decoraft/token|$DECORAFT_SECRET" dist',
-  );
+void test('its build needs a release, and contains no secret', async () => {
+  const { code, output } = await deploy.attempt('npm run build');
+  assert.notEqual(code, 0, output);
+  await deploy.follow('1. Release and build');
+  await deploy.run('. ./.env && ! grep -rqE "$DECORAFT_SECRET|$BETTER_AUTH_SECRET" dist');
 });
 
-void test('its node starts as in the Dockerfile, with the name and the peers of a pod', async () => {
-  await reader.run('npm run release && npx tsc --noEmit false --rootDir src --outDir dist');
-  const { pod } = await freePeers(['pod']);
-  const env = { NODE_ENV: 'production', DECORAFT_ID: 'my-app-0', DECORAFT_PEERS: `my-app-0=${pod}` };
-  for (const line of ['node --env-file=.env dist/node.js', 'npm run node']) {
-    const node = reader.start(line, env);
-    await until(line, async () => (await fetch(`http://${pod}/readyz`).catch(() => undefined))?.ok);
-    await node.kill();
-  }
+void test('two users share a team in the production build', async (context) => {
+  const [single] = (await deploy.follow('2. Start one server')).servers;
+  await single.waitFor(/Page:/);
+  const ada = await User.open(context, getUrl(3001));
+  const grace = await User.open(context, 'about:blank');
+
+  await context.test('one invites the other', async () => {
+    await ada.see('Create your account');
+    await ada.saveScreenshot('sign-up');
+    await ada.signUp('Ada Lovelace', 'ada@example.org', PASSWORD);
+    await ada.createTeam('Spring launch');
+    await ada.submit({ email: 'grace@example.org' });
+    const url = await ada.waitFor(`document.querySelector('[readonly]').value`);
+    await grace.page.send('Page.navigate', { url });
+    await grace.signUp('Grace Hopper', 'grace@example.org', PASSWORD);
+    await grace.click('Join the team');
+    await ada.see('Grace Hopper');
+  });
+
+  await context.test("both see each other's edits, also through a filter", async () => {
+    for (const [at, title] of TITLES.entries()) {
+      const [author, viewer] = at % 2 === 0 ? [ada, grace] : [grace, ada];
+      await author.submit({ title });
+      await viewer.see(title);
+    }
+    await grace.click('open');
+    await ada.click(ROOM);
+    await grace.seeTasks(DEMO, CAKE, ANNOUNCEMENT);
+    await ada.saveScreenshot('starter');
+    await grace.saveScreenshot('phone', { width: 390, height: 760, scheme: 'dark' });
+  });
+
+  await context.test('an edit shows before the server has responded', async () => {
+    void single.kill('SIGSTOP');
+    await grace.click(`Remove ${CAKE}`);
+    await grace.seeTasks(DEMO, ANNOUNCEMENT);
+    void single.kill('SIGCONT');
+    await ada.seeTasks(DEMO, ANNOUNCEMENT, ROOM);
+  });
+
+  await context.test('the server grows to three, which survive the loss of the first', async () => {
+    await single.kill();
+    const [start, status] = deploy.blocks('3. Grow to three');
+    const servers = ['a', 'b', 'c'].map((id, at) =>
+      deploy.start(start.code.replace(/ID=a PORT=\d+/, `ID=${id} PORT=${deploy.port(3001 + at)}`)),
+    );
+    for (const server of servers) await server.waitFor(/Page:/);
+    await until('three voters', async () =>
+      /failure of 1 more/.test((await deploy.attempt(status.code)).output),
+    );
+    const search = await grace.page.evaluate('location.search');
+    await ada.page.send('Page.navigate', { url: getUrl(3002) });
+    await grace.page.send('Page.navigate', { url: getUrl(3003) + search });
+    for (const user of [ada, grace]) await user.seeTasks(DEMO, ANNOUNCEMENT, ROOM);
+    await servers[0].kill('SIGKILL');
+    await ada.click(`Remove ${ROOM}`);
+    await grace.seeTasks(DEMO, ANNOUNCEMENT);
+  });
+
+  await context.test('a removal ends the list at once', async () => {
+    const startMs = performance.now();
+    await ada.click('Remove Grace Hopper');
+    await grace.see('You are not a member of this team.');
+    await grace.seeTasks();
+    context.diagnostic(`the list ended after ${Math.round(performance.now() - startMs)} ms`);
+    await grace.saveScreenshot('removed');
+  });
+
+  await context.test('logging out ends the token, also on another server', async () => {
+    const token = await ada.page.evaluate(`fetch('/api/token', { method: 'POST' }).then((it) => it.text())`);
+    const copy = await connect([`127.0.0.1:${deploy.port(2103)}`], { token });
+    context.after(() => copy.close());
+    await ada.click('Log out');
+    await ada.see('Create your account');
+    await until('the copy of the token is refused', () => copy.status === 'unauthenticated');
+  });
+
+  await context.test('a logout in another tab closes the page', async () => {
+    await ada.click('I have an account');
+    await ada.submit({ email: 'ada@example.org', password: 'not the password' });
+    await ada.see('Invalid email or password');
+    await ada.submit({ password: PASSWORD });
+    await ada.seeTasks(DEMO, ANNOUNCEMENT);
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
+    await ada.page.evaluate(`void fetch('/api/auth/sign-out', ${JSON.stringify(request)})`);
+    await ada.see('Create your account');
+  });
 });

@@ -100,10 +100,10 @@ void test('the React starter passes its tests, releases, builds, and switches to
   await npm('run release');
   await npm('run build');
   keepFiles('page');
-  writeFileSync('src/peers.ts', `export const peers = { dev: '${c}' };`);
-  const vite = start(process.execPath, ['node_modules/vite/bin/vite.js']);
+  const env = { DECORAFT_LISTEN: c, PORT: a.split(':')[1] };
+  const vite = start(process.execPath, ['node_modules/vite/bin/vite.js'], { env });
   await vite.waitFor(/Console:/);
-  edit('src/todos.machine.ts', '@cmd ', '@cmd ping(): void {}\n\n  @cmd ');
+  edit('src/task.machine.ts', '@cmd ', '@cmd ping(): void {}\n\n  @cmd ');
   await vite.waitFor(/switching to the new code/);
   await vite.kill();
 });

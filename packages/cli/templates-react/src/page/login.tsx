@@ -1,0 +1,41 @@
+import { useState } from 'react';
+import { AuthForm } from './auth-form.js';
+import { auth } from './auth.js';
+
+export function Login() {
+  const [isNew, setIsNew] = useState(true);
+
+  async function logIn({ name, email, password }: Record<string, string>) {
+    if (isNew) await auth.signUp.email({ name, email, password });
+    else await auth.signIn.email({ email, password });
+    location.reload();
+  }
+
+  return (
+    <main className="card dialog">
+      <h1>{isNew ? 'Create your account' : 'Welcome back'}</h1>
+      <AuthForm onSubmit={logIn}>
+        {isNew && (
+          <label>
+            Name <input name="name" autoComplete="name" maxLength={60} required />
+          </label>
+        )}
+        <label>
+          Email <input name="email" type="email" autoComplete="email" required />
+        </label>
+        <label>
+          Password
+          <input
+            name="password"
+            type="password"
+            autoComplete={isNew ? 'new-password' : 'current-password'}
+            minLength={8}
+            required
+          />
+        </label>
+        <button className="primary">{isNew ? 'Sign up' : 'Log in'}</button>
+      </AuthForm>
+      <button onClick={() => setIsNew(!isNew)}>{isNew ? 'I have an account' : 'I need an account'}</button>
+    </main>
+  );
+}

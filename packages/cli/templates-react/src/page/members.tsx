@@ -1,0 +1,59 @@
+import { useLive } from '@decoraft/react';
+import { useState } from 'react';
+import type { AppClient } from '../generated/client.js';
+import { AuthForm } from './auth-form.js';
+import { auth } from './auth.js';
+
+/** Better Auth changes the members, and a live query shows them. */
+export function Members({ app, teamId, canManage }: { app: AppClient; teamId: string; canManage: boolean }) {
+  const { value: members } = useLive(app.teams.get(teamId).members);
+  const remove = (id: string) =>
+    auth.organization.removeMember({ organizationId: teamId, memberIdOrEmail: id });
+
+  return (
+    <aside className="card">
+      <h2>Members</h2>
+      <ul>
+        {members?.map(({ id, name, isOwner }) => (
+          <li key={id}>
+            <span>{name}</span>
+            {isOwner && <small>owner</small>}
+            {canManage && !isOwner && (
+              <AuthForm onSubmit={() => remove(id)}>
+                <button aria-label={`Remove ${name}`}>×</button>
+              </AuthForm>
+            )}
+          </li>
+        ))}
+      </ul>
+      {canManage && <Invite teamId={teamId} />}
+    </aside>
+  );
+}
+
+function Invite({ teamId }: { teamId: string }) {
+  const [invitation, setInvitation] = useState<{ id: string; email: string }>();
+
+  async function invite({ email }: Record<string, string>) {
+    setInvitation(await auth.organization.inviteMember({ organizationId: teamId, email, role: 'member' }));
+  }
+
+  return (
+    <>
+      <AuthForm onSubmit={invite}>
+        <input name="email" type="email" aria-label="Email" placeholder="Email" required />
+        <button className="primary">Invite</button>
+      </AuthForm>
+      {invitation && (
+        <label>
+          <small>Send this link only to {invitation.email}. It works once, within two days.</small>
+          <input
+            readOnly
+            value={`${location.origin}/?invitation=${invitation.id}`}
+            onFocus={(event) => event.target.select()}
+          />
+        </label>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,46 @@
+import { isMember } from '@decoraft/better-auth';
+import { type AccessRule, cmd, index, StateMachine } from 'decoraft';
+
+/** Users cannot call a new method until you add it here. */
+const MEMBER_METHODS = ['create', 'setDone', 'remove'];
+
+/** One task. Its key is the ID of its team, a slash, and a random ID. */
+export class Task extends StateMachine {
+  static readonly entities = 'tasks';
+  static override readonly access: AccessRule<Task> = (caller, key, _task, { method }) =>
+    MEMBER_METHODS.includes(method) && isMember(caller.id, getTeamId(key));
+
+  private title = '';
+  private isDone = false;
+  private createdMs = 0;
+
+  /** Sorts the tasks of each team by their age, for `Team.tasks`. */
+  @index byTeam() {
+    return {
+      key: [getTeamId(this.key), this.createdMs] as const,
+      value: { title: this.title, isDone: this.isDone },
+    };
+  }
+
+  /** Only this command creates a task, so a late edit cannot bring a removed task back. */
+  @cmd({ creates: true }) create(title: string): void {
+    if (this.title !== '') throw new Error('This task already exists.');
+    // Users can send anything, so limit all that they store. The page shows these messages.
+    if (title.trim() === '') throw new Error('Enter a title first.');
+    if (title.length > 200) throw new Error('A title may have 200 characters.');
+    this.title = title;
+    this.createdMs = this.context.time;
+  }
+
+  @cmd setDone(isDone: boolean): void {
+    this.isDone = isDone;
+  }
+
+  @cmd remove(): void {
+    this.destroy();
+  }
+}
+
+function getTeamId(taskKey: string): string {
+  return taskKey.split('/')[0];
+}

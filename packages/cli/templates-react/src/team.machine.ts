@@ -1,0 +1,40 @@
+import { getUser, isMember, listMembers } from '@decoraft/better-auth';
+import { type AccessRule, type PageRequest, qry, ref, StateMachine } from 'decoraft';
+import { type Filter, matches } from './filter.js';
+import { Task } from './task.machine.js';
+
+const MEMBER_METHODS = ['tasks', 'members'];
+
+export interface TaskRow {
+  key: string;
+  title: string;
+  isDone: boolean;
+}
+
+/** The lists of one team. Its key is the ID of an organization of Better Auth, which keeps the members. */
+export class Team extends StateMachine {
+  static readonly entities = 'teams';
+  static override readonly access: AccessRule<Team> = (caller, teamId, _team, { method }) =>
+    MEMBER_METHODS.includes(method) && isMember(caller.id, teamId);
+
+  /** Returns one page of tasks, the newest first. */
+  @qry tasks(filter: Filter, page: PageRequest): { items: TaskRow[]; next?: string } {
+    // The index has the tasks of all teams, and is closed to users. `prefix` selects those of this team.
+    const { items, next } = ref.asSystem(Task).byTeam({
+      ...page,
+      prefix: [this.key],
+      reverse: true,
+      where: ({ value }) => matches(value, filter),
+    });
+    return { items: items.map(({ entity, value }) => ({ key: entity, ...value })), next };
+  }
+
+  /** One page is enough: see `membershipLimit` in `server/auth.ts`. */
+  @qry members() {
+    return listMembers(this.key, { limit: 100 }).items.map(({ id, userId, roles }) => ({
+      id,
+      name: getUser(userId)?.name ?? 'Deleted user',
+      isOwner: roles.includes('owner'),
+    }));
+  }
+}
