@@ -64,7 +64,7 @@ export class CheckoutClient extends WorkflowClient {
   }
 
   /**
-   * Lets an operator repair a run. `decoraft runs` and the console call this.
+   * Lets an operator repair a run. `decoraft work runs` and the console call this.
    *
    * - `pause` stops the code and the service calls. Replies and signals are still recorded.
    * - `resume` continues, and tries the steps again that have paused the run.
