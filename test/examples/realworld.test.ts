@@ -1,7 +1,8 @@
 import { connect, Secret } from 'decoraft/client';
 import { ClusterAdmin, createSecret, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
-import type * as Crypto from 'node:crypto';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createApi } from '../../examples/realworld/src/api/index.js';
 import { createAppClient } from '../../examples/realworld/src/generated/client.js';
@@ -9,12 +10,13 @@ import { machines } from '../../examples/realworld/src/generated/server.js';
 import type { ArticleList } from '../../examples/realworld/src/views.js';
 import { freePeers } from '../support/node-process.js';
 
-// At its real cost, scrypt would take most of the time of these tests.
-vi.mock('node:crypto', async (importOriginal) => {
-  const crypto = await importOriginal<typeof Crypto>();
-  const scrypt = (text: string, salt: string, bytes: number, done: () => void) =>
-    crypto.scrypt(text, salt, bytes, { cost: 2 }, done);
-  return { ...crypto, scrypt };
+// At its real cost, scrypt would take most of the time. `vi.mock` does not reach the built files.
+beforeAll(() => {
+  const { scrypt } = crypto;
+  setScrypt((text: string, salt: string, bytes: number, done: () => void) =>
+    scrypt(text, salt, bytes, { cost: 2 }, done),
+  );
+  return () => setScrypt(scrypt);
 });
 
 const DENIED = 'PermissionDenied';
@@ -336,6 +338,11 @@ describe('the API', { tags: 'slow' }, () => {
     return (line: string, body?: object) => send(line, body, user.token);
   }
 });
+
+function setScrypt(scrypt: unknown): void {
+  Object.assign(crypto, { scrypt });
+  syncBuiltinESMExports();
+}
 
 function openMachines(names: readonly string[]) {
   const site = testMachine(machines.site(), { receivers: machines });
