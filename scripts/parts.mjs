@@ -53,6 +53,7 @@ export const BENCHMARKS = {
     'npm install --prefix bench/libraries --no-package-lock --silent && npx tsx bench/libraries/main.ts',
   ],
   live: ['10,000 live queries', 'npx tsx bench/live/main.ts'],
+  login: ['the requests of Better Auth, with 20,000 users', 'npx tsx bench/login/main.ts'],
   loops: ['released loops, against their sources', 'npx tsx bench/containment/loops.ts'],
   online: ['users with live lists, against ws and PostgreSQL', 'npx tsx bench/online/main.ts'],
   placement: ['groups that spread over nodes', 'npx tsx bench/placement/main.ts'],

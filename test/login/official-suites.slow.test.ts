@@ -3,6 +3,7 @@ import * as official from '@better-auth/test-utils/adapter';
 import { authMachines, decoraftAdapter } from '@decoraft/better-auth/server';
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
+import { afterAll, describe } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 
 const node = await startNode({
@@ -13,21 +14,23 @@ const node = await startNode({
 });
 const cluster = await connect([node.address]);
 
-const { execute } = await official.testAdapter({
-  adapter: () => decoraftAdapter(cluster),
-  runMigrations: () => undefined,
-  tests: [
+afterAll(() => cluster.close().then(() => node.close()));
+
+async function addSuites(...tests: Parameters<typeof official.testAdapter>[0]['tests']): Promise<void> {
+  const adapter = () => decoraftAdapter(cluster, { timeoutMs: 60_000 });
+  const { execute } = await official.testAdapter({ adapter, runMigrations: () => undefined, tests });
+  execute();
+}
+
+describe('with the default options', () =>
+  addSuites(
     official.normalTestSuite(),
     official.transactionsTestSuite(),
     official.authFlowTestSuite(),
-    official.numberIdTestSuite(),
-    official.joinsTestSuite(),
-    official.uuidTestSuite(),
     official.caseInsensitiveTestSuite(),
-  ],
-  async onFinish() {
-    await cluster.close();
-    await node.close();
-  },
-});
-execute();
+  ));
+
+// Each of these repeats the normal suite.
+describe('with other options', { tags: 'long' }, () =>
+  addSuites(official.numberIdTestSuite(), official.joinsTestSuite(), official.uuidTestSuite()),
+);

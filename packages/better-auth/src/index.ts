@@ -1,4 +1,6 @@
 /**
+ * # Login
+ *
  * `@decoraft/better-auth`: reads the records of Better Auth in access rules, queries and commands. A live query runs
  * again when a record changes that it has read. These functions check no access, and return no secret field.
  *

@@ -14,6 +14,7 @@ import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
 import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
+import { LOGINS } from './list/logins.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { MEMOS } from './list/memos.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
@@ -63,6 +64,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SEMANTICS,
   ...VERIFICATION,
   ...COLLECTIONS,
+  ...LOGINS,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

@@ -35,13 +35,17 @@ interface Statement {
  *
  * @param cluster A connection with the secret, or with the role `decoraft:backend`. Open it with
  *   `onSessionExpired: 'renew'`, so that it outlasts an outage.
+ * @param callOptions `timeoutMs` limits each call to the cluster; 10 s by default.
  * @example
  * ```ts
  * const auth = betterAuth({ database: decoraftAdapter(cluster), emailAndPassword: { enabled: true } });
  * ```
  */
-export function decoraftAdapter(cluster: Cluster): (options: BetterAuthOptions) => DBAdapter {
-  const store = new AuthStoreClient(cluster, 'authStore');
+export function decoraftAdapter(
+  cluster: Cluster,
+  callOptions: { readonly timeoutMs?: number } = {},
+): (options: BetterAuthOptions) => DBAdapter {
+  const store = new AuthStoreClient(cluster, 'authStore').with(callOptions);
   return (options) => {
     const create = (database: Database, transaction: DBAdapter['transaction'] | false): DBAdapter =>
       createAdapterFactory({

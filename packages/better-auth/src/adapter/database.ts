@@ -71,7 +71,7 @@ export function takeFirst(records: readonly Fields[], { limit, order }: Query): 
     .slice(0, limit);
 }
 
-/** Gives a duplicate the code of SQL, by which Better Auth tells it from a failure of the database. */
+/** Adds SQL's code to the error for a duplicate, by which Better Auth tells it from a failure of the database. */
 export function rethrow(error: Error): never {
   if (!error.message.includes(DUPLICATE)) throw error;
   throw Object.assign(new Error(error.message, { cause: error }), { code: '23505' });

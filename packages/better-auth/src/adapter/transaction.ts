@@ -65,6 +65,9 @@ class Transaction implements Database {
   }
 
   async count(model: string, where: Condition[]): Promise<number> {
+    const stored = this.#getWritten(model).size === 0 ? await this.#store.count(model, where) : undefined;
+    // Finding the records lets the commit check them, unless they are too many.
+    if (stored !== undefined && stored > MAX_CHECKED_RECORDS) return stored;
     return (await this.find({ model, where })).length;
   }
 

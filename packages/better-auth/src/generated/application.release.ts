@@ -3,39 +3,39 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_b033019703bc } from '../releases/0001-b033019703bc.release.js';
-import { read as part_4d97ec971b01 } from '../releases/parts/auth-record-class.4d97ec971b01.release.js';
-import { read as part_c2144cae9b2c } from '../releases/parts/auth-record-machine-ts.c2144cae9b2c.release.js';
-import { read as part_3eee85539ace } from '../releases/parts/auth-store-class.3eee85539ace.release.js';
-import { read as part_5929be1db7ac } from '../releases/parts/auth-store-machine-ts.5929be1db7ac.release.js';
-import { read as part_ed7b68fd1702 } from '../releases/parts/constraints-ts.ed7b68fd1702.release.js';
+import { read as release1_938f28558389 } from '../releases/0001-938f28558389.release.js';
+import { read as part_e1aca90855a9 } from '../releases/parts/auth-record-class.e1aca90855a9.release.js';
+import { read as part_48a33756afbb } from '../releases/parts/auth-record-machine-ts.48a33756afbb.release.js';
+import { read as part_26382e112c05 } from '../releases/parts/auth-store-class.26382e112c05.release.js';
+import { read as part_2969c45c7835 } from '../releases/parts/auth-store-machine-ts.2969c45c7835.release.js';
+import { read as part_8f36427a22ed } from '../releases/parts/constraints-ts.8f36427a22ed.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
-import { read as part_b57fbf3069a2 } from '../releases/parts/limits-ts.b57fbf3069a2.release.js';
+import { read as part_ef10c54caa78 } from '../releases/parts/limits-ts.ef10c54caa78.release.js';
 import { read as part_42e02eaaf001 } from '../releases/parts/plan-ts.42e02eaaf001.release.js';
 import { read as part_a97a1f6441e7 } from '../releases/parts/records-ts.a97a1f6441e7.release.js';
 import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073186.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: 'b033019703bc',
+  id: '938f28558389',
   number: 1,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_b033019703bc,
+    release1_938f28558389,
   ],
   parts: {
-    '4d97ec971b01': part_4d97ec971b01,
-    '3eee85539ace': part_3eee85539ace,
+    'e1aca90855a9': part_e1aca90855a9,
+    '26382e112c05': part_26382e112c05,
     'a97a1f6441e7': part_a97a1f6441e7,
     '37a3b0da524f': part_37a3b0da524f,
-    'ed7b68fd1702': part_ed7b68fd1702,
-    'b57fbf3069a2': part_b57fbf3069a2,
+    'ef10c54caa78': part_ef10c54caa78,
+    '8f36427a22ed': part_8f36427a22ed,
     '42e02eaaf001': part_42e02eaaf001,
     '1482ee073186': part_1482ee073186,
-    '5929be1db7ac': part_5929be1db7ac,
-    'c2144cae9b2c': part_c2144cae9b2c,
+    '2969c45c7835': part_2969c45c7835,
+    '48a33756afbb': part_48a33756afbb,
   },
 });

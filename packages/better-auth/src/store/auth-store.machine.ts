@@ -1,6 +1,6 @@
 import { cmd, qry, ref, StateMachine } from 'decoraft';
 import { AuthRecord } from './auth-record.machine.js';
-import { checkConstraints, createDuplicateError } from './constraints.js';
+import { checkLength, checkUnique, createDuplicateError, resolveLinks } from './constraints.js';
 import { toRecordKey } from './keys.js';
 import { MAX_WRITES, TOKEN_TTL_MS } from './limits.js';
 import { countByIndex } from './plan.js';
@@ -25,7 +25,10 @@ export interface Read {
   stamp: string;
 }
 
-/** Searches and changes the records for the adapter, and lists the latest logouts. */
+/**
+ * Searches and changes the records for the adapter, and lists the latest logouts. The queries are linearizable,
+ * because the request after a login or a logout may reach another web server.
+ */
 export class AuthStore extends StateMachine {
   static readonly singleton = 'authStore';
   static override readonly roles = ['decoraft:backend'];
@@ -34,17 +37,17 @@ export class AuthStore extends StateMachine {
   /** The time at which each session has ended, by its ID. The oldest comes first. */
   private logouts = new Map<string, number>();
 
-  @qry find(query: Query, cursor: Cursor | undefined): Page {
+  @qry({ consistency: 'linearizable' }) find(query: Query, cursor: Cursor | undefined): Page {
     return readPage(query, cursor);
   }
 
   /** Returns `undefined` if the caller must find the records to count them. */
-  @qry count(model: string, where: Condition[]): number | undefined {
+  @qry({ consistency: 'linearizable' }) count(model: string, where: Condition[]): number | undefined {
     return countByIndex(model, where);
   }
 
   /** Whether all pages still have the same results. */
-  @qry isCurrent(reads: Read[]): boolean {
+  @qry({ consistency: 'linearizable' }) isCurrent(reads: Read[]): boolean {
     return reads.every(({ cursor, query, stamp }) => toStamp(readPage(query, cursor)) === stamp);
   }
 
@@ -75,7 +78,7 @@ export class AuthStore extends StateMachine {
   }
 
   /** Returns the IDs of the ended sessions, at least of those that may still have a valid token. */
-  @qry listLogouts(): string[] {
+  @qry({ consistency: 'linearizable' }) listLogouts(): string[] {
     return [...this.logouts.keys()];
   }
 
@@ -100,9 +103,10 @@ function applyWrite(write: Write): Fields | undefined {
   if (change.kind !== 'create' && !(exists && matches(before, change.where))) return undefined;
   const after = applyChange(before, change);
   if (getId(after) !== id) throw new Error(`the ID of ${key} cannot change; create a new record`);
-  checkConstraints(model, before, after);
+  checkLength(model, after);
+  checkUnique(model, before, after);
   if (change.kind === 'delete') record.remove();
-  else record.save(model, after);
+  else record.save(model, after, resolveLinks(model, before, after));
   return after;
 }
 

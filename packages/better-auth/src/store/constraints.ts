@@ -1,49 +1,66 @@
 /** Checks unique values and foreign keys against the index of all values, which also covers older records. */
 import { ref } from 'decoraft';
-import { AuthRecord } from './auth-record.machine.js';
+import { AuthRecord, type Link } from './auth-record.machine.js';
 import { listValueKeys, toRecordKey, type ValueKey } from './keys.js';
+import { MAX_RECORD_LENGTH } from './limits.js';
 import { type Fields, type Model, toPlain } from './records.js';
 
 /** The adapter recognises a duplicate by this text. */
 export const DUPLICATE = 'unique constraint';
 
-/** Throws if a record may not change from `before` to `after`. The errors quote no value, which may be private. */
-export function checkConstraints({ name, references, unique }: Model, before: Fields, after: Fields): void {
-  const isSet = (field: string): boolean => toPlain(after[field]) !== null;
-  const isChanged = (field: string): boolean => toPlain(after[field]) !== toPlain(before[field]);
+export function checkLength({ name }: Model, fields: Fields): void {
+  const length = Object.values(fields).reduce((sum: number, value) => sum + String(toPlain(value)).length, 0);
+  if (length > MAX_RECORD_LENGTH)
+    throw new Error(
+      `the ${name} has ${length} characters, but may have ${MAX_RECORD_LENGTH}; store large values elsewhere`,
+    );
+}
+
+/** Throws if a change from `before` to `after` takes the values of another record. */
+export function checkUnique({ name, unique }: Model, before: Fields, after: Fields): void {
   for (const fields of unique) {
-    if (!fields.every(isSet) || !fields.some(isChanged)) continue;
-    if (hasRecord(name, Object.fromEntries(fields.map((field) => [field, after[field]!]))))
-      throw createDuplicateError(name, fields);
-  }
-  for (const { field, parentField, parentModel } of references) {
-    if (!isSet(field) || !isChanged(field)) continue;
-    const hasParent =
-      parentField === 'id'
-        ? ref.exists(AuthRecord, toRecordKey(parentModel, String(toPlain(after[field]))))
-        : hasRecord(parentModel, { [parentField]: after[field]! });
-    if (!hasParent)
-      throw new Error(`${name}.${field} refers to a missing ${parentModel}; create that record first`);
+    if (fields.every((field) => toPlain(after[field]) === toPlain(before[field]))) continue;
+    const values = Object.fromEntries(fields.map((field) => [field, after[field] ?? null]));
+    if (findKey(name, values) !== undefined) throw createDuplicateError(name, fields);
   }
 }
 
+/** Finds the records that `after` refers to. Throws if a changed field refers to none. */
+export function resolveLinks({ name, references }: Model, before: Fields, after: Fields): Link[] {
+  return references.flatMap(({ field, onDelete, parentField, parentModel }) => {
+    const value = toPlain(after[field]);
+    if (value === null) return [];
+    const parent =
+      parentField === 'id'
+        ? toRecordKey(parentModel, String(value))
+        : findKey(parentModel, { [parentField]: value });
+    const isMissing = parent === undefined || !ref.exists(AuthRecord, parent);
+    if (isMissing && value !== toPlain(before[field]))
+      throw new Error(`${name}.${field} refers to a missing ${parentModel}; create that record first`);
+    return parent === undefined ? [] : [{ field, parent, onDelete }];
+  });
+}
+
+/** The error does not quote the values, which may be private. */
 export function createDuplicateError(model: string, fields: readonly string[]): Error {
   return new Error(
     `${DUPLICATE}: another ${model} has the same ${fields.join(' and ')}; choose another value`,
   );
 }
 
-function hasRecord(model: string, values: Fields): boolean {
+/** Returns the key of a record with these values. `null` equals no value, because the index leaves it out. */
+function findKey(model: string, values: Fields): string | undefined {
   const { byValue } = ref.asSystem(AuthRecord);
   let combinations: ValueKey[][] = [[]];
   for (const [field, value] of Object.entries(values)) {
     const keys = listValueKeys(model, field, value).filter((key) => byValue.count(key) > 0);
     combinations = combinations.flatMap((earlier) => keys.map((key) => [...earlier, key]));
   }
-  return combinations.some((intersect) => {
+  for (const intersect of combinations) {
     const range = { prefix: [model] as const, intersect, limit: 1 };
     let page = byValue(range);
     while (page.items.length === 0 && page.next) page = byValue({ ...range, after: page.next });
-    return page.items.length > 0;
-  });
+    if (page.items[0]) return page.items[0].entity;
+  }
+  return undefined;
 }

@@ -30,7 +30,7 @@ export class AuthRecordClient extends MachineClient {
   }
 
   /** @see {@link AuthRecord.readWithoutSecrets} */
-  readWithoutSecrets(): Promise<Record<string, string | number | boolean | Date>> {
+  readWithoutSecrets(): Promise<Fields> {
     return this.query('readWithoutSecrets', []);
   }
 

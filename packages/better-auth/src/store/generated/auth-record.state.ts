@@ -4,16 +4,11 @@ import type { Secret } from 'decoraft';
 
 export type AuthRecordState1 = {
   model: string;
-  plain: { [key: string]: string | number | boolean };
-  dates: { [key: string]: Date };
-  secrets: { [key: string]: Secret };
-  foreignKeys: AuthRecordState1_Reference[];
+  fields: AuthRecordState1_Fields;
+  links: AuthRecordState1_Link[];
   createdMs: number;
   expiry: number | undefined;
 };
-type AuthRecordState1_Reference = {
-  field: string;
-  parentModel: string;
-  parentField: string;
-  onDelete: 'cascade' | 'clear' | 'refuse';
-};
+type AuthRecordState1_Fields = { [key: string]: AuthRecordState1_Value };
+type AuthRecordState1_Link = { field: string; parent: string; onDelete: 'cascade' | 'clear' | 'refuse' };
+type AuthRecordState1_Value = string | number | boolean | Date | Secret | null;

@@ -16,12 +16,13 @@ qry byParent($range: { prefix?: string | number | boolean | (string | number | b
   limit: number }): { items: { entity: string; key: [string, "cascade" | "clear" | "refuse"] }[];
   next?: string }
 qry read(): Fields
-qry readWithoutSecrets(): Record<string, string | number | boolean | Date>
-internal cmd save(model: Model, fields: Fields): void
+qry readWithoutSecrets(): Fields
+internal cmd save(model: Model, fields: Fields, links: Link[]): void
 internal cmd remove(): void
-internal cmd unlink(link: string): void
+internal cmd unlink(parent: string): void
 type Fields = Record<string, Value>
 type KeyPart = string | number | boolean | null
+type Link = { field: string; parent: string; onDelete: "cascade" | "clear" | "refuse" }
 type Model = { name: string; unique: string[][]; references: Reference[]; expires: boolean }
 type Reference = { field: string; parentModel: string; parentField: string; onDelete: "cascade" | "clear" |
   "refuse" }

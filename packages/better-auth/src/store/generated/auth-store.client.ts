@@ -7,7 +7,8 @@ import type { Cursor, Page } from '../search.js';
 import { TABLE } from './auth-store.table.js';
 
 /**
- * Searches and changes the records for the adapter, and lists the latest logouts.
+ * Searches and changes the records for the adapter, and lists the latest logouts. The queries are linearizable,
+ * because the request after a login or a logout may reach another web server.
  * @see {@link AuthStore}
  */
 export class AuthStoreClient extends MachineClient {
@@ -15,7 +16,7 @@ export class AuthStoreClient extends MachineClient {
 
   /** @see {@link AuthStore.find} */
   find(query: Query, cursor: Cursor | undefined): Promise<Page> {
-    return this.query('find', [query, cursor]);
+    return this.query('find', [query, cursor], 'linearizable');
   }
 
   /**
@@ -23,7 +24,7 @@ export class AuthStoreClient extends MachineClient {
    * @see {@link AuthStore.count}
    */
   count(model: string, where: Condition[]): Promise<number | undefined> {
-    return this.query('count', [model, where]);
+    return this.query('count', [model, where], 'linearizable');
   }
 
   /**
@@ -31,7 +32,7 @@ export class AuthStoreClient extends MachineClient {
    * @see {@link AuthStore.isCurrent}
    */
   isCurrent(reads: Read[]): Promise<boolean> {
-    return this.query('isCurrent', [reads]);
+    return this.query('isCurrent', [reads], 'linearizable');
   }
 
   /**
@@ -64,16 +65,16 @@ export class AuthStoreClient extends MachineClient {
    * @see {@link AuthStore.listLogouts}
    */
   listLogouts(): Promise<string[]> {
-    return this.query('listLogouts', []);
+    return this.query('listLogouts', [], 'linearizable');
   }
 
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<AuthStoreClient, 'find' | 'count' | 'isCurrent' | 'listLogouts'> {
     return this.liveQueries({
-      find: 'session',
-      count: 'session',
-      isCurrent: 'session',
-      listLogouts: 'session',
+      find: 'linearizable',
+      count: 'linearizable',
+      isCurrent: 'linearizable',
+      listLogouts: 'linearizable',
     });
   }
 }

@@ -13,12 +13,12 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: 'd93675f8ac7a',
+    id: 'f9313a5288ea',
     fingerprint: {
       'command addLogout': '146e317792db',
-      'command commit': '792755dcd0e0',
+      'command commit': '184f26996663',
       'command nextSerial': '3039d8f0d5ac',
-      'command write': '68207589081b',
+      'command write': 'e44dad1caa8c',
       'field lastSerial': '731e8a229f21',
       'field logouts': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
@@ -26,7 +26,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
       'calls AuthRecord.*': 'true',
       'calls AuthRecord.byValue': 'true',
       'calls AuthRecord.read': 'true',
-      bundle: 'e84bd006c2df',
+      bundle: '98f2239a783c',
     },
   }),
   receiverNames: [
@@ -34,10 +34,10 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-store.machine.ts': '7b32ad4f',
-    '../constraints.ts': 'ce3245d9',
+    '../auth-store.machine.ts': '03d0f352',
+    '../constraints.ts': '8a543f31',
     '../keys.ts': 'e8a81bfc',
-    '../limits.ts': '4ef6e600',
+    '../limits.ts': 'fd1d5298',
     '../plan.ts': '0a25e5fe',
     '../records.ts': 'faed8dd7',
     '../search.ts': 'e78d2528',

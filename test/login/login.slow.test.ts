@@ -1,0 +1,145 @@
+/** Better Auth, a node and the connections of pages together. */
+import { authMachines, createLoginToken, Logouts } from '@decoraft/better-auth/server';
+import { connect } from 'decoraft/client';
+import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'decoraft/server';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { createAppClient } from '../../packages/better-auth/src/generated/client.js';
+import { freePeers } from '../support/node-process.js';
+import { HandbookClient } from './generated/handbook.client.js';
+import { Handbook } from './generated/operations.js';
+import { createAuth, getCredentials, signUp, toRequestHeaders } from './support.js';
+
+const secret = createSecret();
+const logouts = new Logouts();
+const node = await startNode({
+  id: 'a',
+  peers: await freePeers(['a']),
+  secret,
+  dataDir: ':memory:',
+  machines: { handbooks: entities(Handbook), ...authMachines },
+  isRevoked: logouts.isRevoked,
+  logger: { log: () => undefined },
+});
+const cluster = await connect([node.address], {
+  token: await createToken({ secret, id: 'web', roles: ['decoraft:backend'] }),
+});
+await logouts.follow(cluster);
+const auth = createAuth(cluster);
+afterAll(() => cluster.close().then(() => node.close()));
+
+/** Connects like a page that keeps its first token, and watches a handbook. */
+async function openPage(headers: Headers, organization: string) {
+  const token = (await createLoginToken(auth, { headers, secret }))!;
+  const connection = await connect([node.address], { token });
+  onTestFinished(() => connection.close());
+  const handbook = HandbookClient.entities(connection, 'handbooks').get(organization);
+  const query = handbook.live.read();
+  query.subscribe(() => undefined);
+  await expect.poll(() => query.getSnapshot().status).toBe('live');
+  return { connection, handbook, query, token };
+}
+
+async function createOwner(name: string) {
+  const user = await signUp(auth, name);
+  const { id } = await auth.api.createOrganization({ headers: user.headers, body: { name, slug: name } });
+  return { ...user, organizationId: id, page: await openPage(user.headers, id) };
+}
+
+async function expectLockedOut({ handbook, query, token }: Awaited<ReturnType<typeof openPage>>) {
+  await expect.poll(() => query.getSnapshot().status, { timeout: 10_000 }).not.toBe('live');
+  await expect(handbook.read()).rejects.toThrow('Unauthenticated');
+  await expect(connect([node.address], { token })).rejects.toThrow('is revoked');
+}
+
+/** Counts the runs of the handbooks' queries and of their access rule. */
+async function countLiveRuns(): Promise<number> {
+  const metrics = await node.monitor.collectMetrics();
+  const lines = [...metrics.matchAll(/^decoraft_method_runs_total\{.*handbooks.*\} (\d+)/gm)];
+  return lines.reduce((sum, [, runs]) => sum + Number(runs), 0);
+}
+
+it('updates a live query for a new name and for a removal, but not for other logins', async () => {
+  const { headers, organizationId, page } = await createOwner('ada');
+  const bob = await signUp(auth, 'bob');
+  const member = await auth.api.addMember({ body: { userId: bob.id, organizationId, role: 'member' } });
+  await page.handbook.write('Be kind');
+  const { handbook, query } = await openPage(bob.headers, organizationId);
+  await auth.api.updateUser({ headers, body: { name: 'Ada L.' } });
+  await expect.poll(() => [query.current?.author, page.query.current?.author]).toEqual(['Ada L.', 'Ada L.']);
+
+  const runs = await countLiveRuns();
+  expect(runs).toBeGreaterThan(0);
+  const stranger = await signUp(auth, 'stranger');
+  await auth.api.createOrganization({ headers: stranger.headers, body: { name: 'other', slug: 'other' } });
+  await auth.api.signInEmail({ body: getCredentials('bob') });
+  await auth.api.signOut({ headers: stranger.headers });
+  expect(await countLiveRuns()).toBe(runs);
+
+  await auth.api.removeMember({ headers, body: { memberIdOrEmail: member.id, organizationId } });
+  await expect(handbook.read()).rejects.toThrow('PermissionDenied');
+  await expect.poll(() => query.getSnapshot().error?.code).toBe('PermissionDenied');
+});
+
+it('ends the access of a page at its logout, but not that of another device', async () => {
+  const { headers, organizationId, page } = await createOwner('cleo');
+  const second = await auth.api.signInEmail({ body: getCredentials('cleo'), returnHeaders: true });
+  const phone = await openPage(toRequestHeaders(second.headers), organizationId);
+
+  await auth.api.signOut({ headers });
+  expect(await createLoginToken(auth, { headers, secret })).toBeUndefined();
+  await expectLockedOut(page);
+  await phone.handbook.write('Still here');
+});
+
+it('refuses the tokens of logins until it has loaded the logouts', () => {
+  const principal = { id: 'ada', roles: [] };
+  const { isRevoked } = new Logouts();
+  expect(() => isRevoked(principal, { id: 'better-auth:s', issuedAtMs: 0 })).toThrow('logouts.follow');
+  expect(isRevoked(principal, { id: 'another', issuedAtMs: 0 })).toBe(false);
+});
+
+it('gives a token the chosen roles, and no longer life than its session', async () => {
+  const { headers, sessionToken } = await signUp(auth, 'dora');
+  const expiresAt = new Date(Date.now() + 60_000);
+  await (await auth.$context).internalAdapter.updateSession(sessionToken, { expiresAt });
+  const token = await createLoginToken(auth, {
+    headers,
+    secret,
+    getRoles: ({ user }) => user.role?.split(',') ?? [],
+  });
+  const claims = JSON.parse(Buffer.from(token!.split('.')[1]!, 'base64url').toString());
+  expect(claims.roles).toEqual(['user']);
+  expect(claims.exp * 1_000).toBeLessThan(expiresAt.getTime() + 10_000);
+});
+
+it('lets no user read or change the store', async () => {
+  const { id, page } = await createOwner('eve');
+  const { authRecords, authStore } = createAppClient(page.connection);
+  const calls = [
+    () => authRecords.get(`user/${id}`).read(),
+    () => authRecords.byValue({ limit: 1 }),
+    () => authStore.find({ model: 'user', where: [] }, undefined),
+    () => authStore.listLogouts(),
+    () => authStore.write([]),
+  ];
+  for (const call of calls) await expect(call()).rejects.toThrow('PermissionDenied');
+});
+
+it('erases the records of a user, ends her access, and frees her address', async () => {
+  const { id, page } = await createOwner('fay');
+  const admin = new ClusterAdmin({ addresses: [node.address], secret });
+  onTestFinished(() => admin.close());
+  const listModels = async () => {
+    const keys: string[] = [];
+    for await (const item of admin.exportData({ principal: id }))
+      if (item.kind === 'entity') keys.push(item.key);
+    return keys.map((key) => key.split('/')[0]);
+  };
+  expect(await listModels()).toEqual(['account', 'member', 'session', 'user']);
+
+  expect((await admin.erase({ principal: id })).failedCleanups).toEqual([]);
+  expect(await listModels()).toEqual([]);
+  await expect.poll(() => page.connection.status, { timeout: 10_000 }).not.toBe('connected');
+  await expectLockedOut(page);
+  await signUp(auth, 'fay');
+});

@@ -1,0 +1,79 @@
+/** The machines without Better Auth, as users test their own. */
+import { authMachines } from '@decoraft/better-auth/server';
+import { testAuth } from '@decoraft/better-auth/testing';
+import { Secret } from 'decoraft';
+import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
+import { expect, it } from 'vitest';
+import { Handbook, MemberDirectory } from './generated/operations.js';
+
+const HOUR_MS = 3_600_000;
+const model = { name: 'session', unique: [], references: [], expires: true };
+
+function createDirectory() {
+  const directory = testMachine(new MemberDirectory(), { receivers: authMachines });
+  const { authStore } = directory.$receivers;
+  const inHours = (hours: number) => new Date(directory.$time + hours * HOUR_MS);
+  const addSession = (id: string) => {
+    const set = { id, token: new Secret('hush'), expiresAt: inHours(1) };
+    authStore.write([{ model, id, change: { kind: 'create', set } }]);
+  };
+  return { addSession, authStore, directory, inHours };
+}
+
+it('admits members by their roles', () => {
+  const handbooks = testMachine(entities(Handbook), { receivers: authMachines });
+  const auth = testAuth(handbooks);
+  auth.addMember('ada', 'acme', 'editor,owner');
+  auth.addMember('bob', 'acme');
+  auth.addMember('bob', 'other', 'owner');
+  handbooks.$principal = { id: 'ada', roles: [] };
+  handbooks.get('acme').write('Be kind');
+
+  handbooks.$principal = { id: 'bob', roles: [] };
+  expect(handbooks.get('acme').read()).toEqual({ text: 'Be kind', author: 'ada' });
+  expect(() => handbooks.get('acme').write('')).toThrow('PermissionDenied');
+  auth.removeMember('bob', 'acme');
+  expect(() => handbooks.get('acme').read()).toThrow('PermissionDenied');
+});
+
+it('lists members in the order of joining', () => {
+  const { directory } = createDirectory();
+  for (const user of ['zoe', 'ada', 'max']) {
+    testAuth(directory).addMember(user, 'acme');
+    directory.$advance(1);
+  }
+  testAuth(directory).addMember('zoe', 'acme', 'admin');
+  const { items, next } = directory.members('acme', { limit: 2 });
+  expect(items).toMatchObject([{ userId: 'zoe', roles: ['admin'] }, { userId: 'ada' }]);
+  expect(directory.members('acme', { limit: 2, after: next }).items).toMatchObject([{ userId: 'max' }]);
+  expect(directory.organizations('max')).toEqual(['acme']);
+});
+
+it('shows no secret to other machines, or in its index', () => {
+  const { addSession, directory } = createDirectory();
+  addSession('s');
+  expect(directory.fields('session', 's')).toEqual(['id', 'expiresAt']);
+  expect(JSON.stringify(directory.$receivers.authRecords.byValue({ limit: 10 }))).not.toContain('hush');
+});
+
+it('deletes a session an hour after its latest expiry', () => {
+  const { addSession, authStore, directory, inHours } = createDirectory();
+  addSession('s');
+  const set = { expiresAt: inHours(5) };
+  authStore.write([{ model, id: 's', change: { kind: 'update', where: [], set, increment: {} } }]);
+  directory.$advance(6 * HOUR_MS - 1);
+  expect(authStore.count('session', [])).toBe(1);
+  directory.$advance(1);
+  expect(authStore.count('session', [])).toBe(0);
+});
+
+it('keeps a logout for ten minutes', () => {
+  const { addSession, authStore, directory } = createDirectory();
+  for (const id of ['first', 'second', 'third']) {
+    addSession(id);
+    authStore.write([{ model, id, change: { kind: 'delete', where: [] } }]);
+    directory.$advance(599_000);
+  }
+  expect(authStore.listLogouts()).toEqual(['second', 'third']);
+});

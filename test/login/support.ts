@@ -1,0 +1,49 @@
+import { decoraftAdapter } from '@decoraft/better-auth/server';
+import { betterAuth } from 'better-auth';
+import { admin, organization } from 'better-auth/plugins';
+import type { Cluster } from 'decoraft/client';
+
+const PASSWORD = 'correct horse';
+
+/** @param beforeHash Runs in each sign-up, between its search for the address and its commit. */
+export function createAuth(cluster: Cluster, beforeHash?: () => Promise<unknown>) {
+  return betterAuth({
+    baseURL: 'http://127.0.0.1',
+    secret: 'a2c7e1f04b9d4e6fa8b35c0d7e19f246-only-for-tests',
+    database: decoraftAdapter(cluster, { timeoutMs: 60_000 }),
+    emailAndPassword: {
+      enabled: true,
+      // A real hash takes a tenth of a second.
+      password: {
+        async hash(password) {
+          await beforeHash?.();
+          return `hashed ${password}`;
+        },
+        verify: async ({ hash, password }) => hash === `hashed ${password}`,
+      },
+    },
+    session: { cookieCache: { enabled: true } },
+    rateLimit: { storage: 'database' },
+    plugins: [admin(), organization()],
+    logger: { disabled: true },
+    telemetry: { enabled: false },
+  });
+}
+
+export type Auth = ReturnType<typeof createAuth>;
+
+export const getCredentials = (name: string) => ({ name, email: `${name}@example.org`, password: PASSWORD });
+
+/** Returns the ID of the user, and the headers of her next requests. */
+export async function signUp(auth: Auth, name: string) {
+  const { headers, response } = await auth.api.signUpEmail({
+    body: getCredentials(name),
+    returnHeaders: true,
+  });
+  return { id: response.user.id, headers: toRequestHeaders(headers), sessionToken: response.token! };
+}
+
+export function toRequestHeaders(response: Headers): Headers {
+  const cookies = response.getSetCookie().map((cookie) => cookie.split(';')[0]);
+  return new Headers({ cookie: cookies.join('; ') });
+}
