@@ -1,8 +1,8 @@
 /** Keeps the compiler's view of the user's files up to date, from one run of the generator to the next. */
 import { compareText } from 'decoraft/internal/base';
-import { statSync } from 'node:fs';
 import { FileSystemRefreshResult, Project, type SourceFile, ts } from 'ts-morph';
 import { APPLICATION_FILE } from './emit/imports.js';
+import { readChangeTime, shareDeclarations } from './shared-declarations.js';
 
 /**
  * Required for every project: without `strictNullChecks` types lose `undefined`, and only declarations are
@@ -145,6 +145,7 @@ export class UserProject {
   #extendHost(host: ts.CompilerHost): ts.CompilerHost {
     return {
       ...host,
+      getSourceFile: shareDeclarations(this.project, host),
       getModuleResolutionCache: () => this.#resolutions,
       hasInvalidatedResolutions: (path) => this.#misresolved.has(path),
       // The compiler omits the names whose results it takes from the last program.
@@ -176,5 +177,3 @@ export class UserProject {
 }
 
 const createResolutionCache = () => ts.createModuleResolutionCache('/', (path) => path);
-
-const readChangeTime = (path: string) => statSync(path, { throwIfNoEntry: false })?.ctimeMs;
