@@ -20,9 +20,13 @@ const STAMP = join(DIST, 'unexported/inputs.sha256');
 /**
  * Each chunk has the matching modules and all that they import, unless an earlier chunk has them. So a chunk
  * only imports earlier ones. All other modules remain single files.
+ *
+ * A module with an `import()` must be in a small chunk. tsx rewrites each file that has one at every start, which
+ * would take a second for `server`.
  */
 const CHUNKS = {
   base: /^(?:base|protocol)\/index/,
+  socket: /^rpc\/websocket\.node/,
   client: /^entries\/(?:generated-)?client/,
   // Machines and certificates both need it, and a client with a secret should not load the machines.
   reflection: /node_modules\/reflect-metadata/,
@@ -30,6 +34,7 @@ const CHUNKS = {
   membership: /^entries\/(?:membership|sharding)/,
   tls: /^rpc\/security\/client-tls/,
   certificates: /^rpc\/security\/certificates/,
+  loaders: /^(?:console\/page|rpc\/security\/server-tls|storage\/(?:directory-lock|rows\/engine))\./,
   server: /^entries\/server/,
   testing: /^entries\/testing/,
 };

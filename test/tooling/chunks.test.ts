@@ -51,6 +51,12 @@ it('a node loads few files, and a client loads no server code', () => {
   expect(listLoaded('entries/client.js').filter((path) => /(?:machines|server)\.js$/.test(path))).toEqual([]);
 });
 
+it('no large file has an import(), for which tsx would rewrite it at every start', () => {
+  const large = listLoaded('entries/server.js').filter((file) => read(file).length > 200_000);
+  expect(large).toContain(join(BUILT, 'chunks/server.js'));
+  expect(large.filter((file) => /\bimport\(/.test(read(file)))).toEqual([]);
+});
+
 it('no file uses import.meta, which Jest cannot convert to CommonJS', () => {
   expect(files.filter((file) => read(file).includes('import.meta'))).toEqual([]);
 });
@@ -64,7 +70,7 @@ it('the watchdog, which its thread runs as text, needs no helper of the bundler'
 });
 
 it('the bundlers of users still find the comments that make them leave out RocksDB', () => {
-  const comments = read(join(BUILT, 'chunks/server.js')).match(/webpackIgnore|@vite-ignore/g);
+  const comments = read(join(BUILT, 'chunks/loaders.js')).match(/webpackIgnore|@vite-ignore/g);
   expect(new Set(comments).size).toBe(2);
 });
 
