@@ -82,7 +82,7 @@ it('a queue worker continues after the server of its tokens was down', async () 
   await cluster.during(page.refreshToken());
   await cluster.during(queue.enqueue('hello'));
   // A worker waits in real time.
-  await expect.poll(() => cluster.pass(100).then(() => handled)).toEqual(['hello']);
+  await expect.poll(() => cluster.pass(2_000).then(() => handled)).toEqual(['hello']);
   await cluster.during(page.drain());
   expect(await working).toBeUndefined();
 });

@@ -12,9 +12,9 @@ let cluster: VirtualCluster;
 
 afterEach(() => cluster.close());
 
-/** A machine whose snapshot has many chunks. */
+/** A machine whose snapshot has many chunks. Unlike bytes, a string is not copied for each command. */
 function heavy(): Counter {
-  return Object.assign(new Counter(), { ballast: new Uint8Array(BALLAST_BYTES).fill(7) });
+  return Object.assign(new Counter(), { ballast: 'x'.repeat(BALLAST_BYTES) });
 }
 
 /** Links that count the large messages from the dialled side, and can delay them or break. */

@@ -82,7 +82,8 @@ export function decodeOperationTable(text: string, name: string): OperationTable
     );
   let table: OperationTable;
   try {
-    table = JSON.parse(text, reviveValue) as OperationTable;
+    // A reviver makes parsing many times slower, and few tables need it.
+    table = JSON.parse(text, ENCODED_VALUE.test(text) ? reviveValue : undefined) as OperationTable;
   } catch (cause) {
     throw new DecoraftError('SchemaMismatch', `the operation table of ${name} is not valid JSON`, { cause });
   }
@@ -111,6 +112,8 @@ function assertKnownKinds(
     assertKnownKinds(Object.values(part), createVersionError);
   }
 }
+
+const ENCODED_VALUE = /"(?:bigint|number)":/;
 
 function reviveValue(_key: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
