@@ -2,11 +2,10 @@
  * Runs `decoraft generate` with the given flags for the whole repository. Each package of machines has a lock
  * and releases of its own. The classes of tests, benchmarks and examples are locked in `test/decoraft.lock.json`.
  */
-import { spawnSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { run } from '@decoraft/cli';
+import { join } from 'node:path';
+import { ROOT } from './workspace.mjs';
 
-const root = new URL('..', import.meta.url);
-const cli = fileURLToPath(new URL('packages/cli/dist/main.js', root));
 /** Two builds of an application with real releases. */
 const LEDGER = 'state-machine/upgrades/rolling-upgrade';
 const sourcesByDirectory = {
@@ -32,7 +31,12 @@ for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
   const globs = sources.map((source) => `${source}/**/*.{machine,service}.ts`);
   // Tests subclass their fixtures, spy on them, and must run in a fresh clone, which has no drafts.
   const flags = directory === 'test' ? ['--fixtures'] : [];
-  const args = [cli, 'generate', ...flags, ...globs, ...process.argv.slice(2)];
-  const { status } = spawnSync(process.execPath, args, { cwd: new URL(directory, root), stdio: 'inherit' });
-  if (status !== 0) process.exitCode = status ?? 1;
+  // In this process, so that the compiler and the types of libraries load only once.
+  const exitCode = await run(['generate', ...flags, ...globs, ...process.argv.slice(2)], {
+    cwd: join(ROOT, directory).replaceAll('\\', '/'),
+    print: console.log,
+    printError: console.error,
+    untilInterrupted: () => new Promise(() => undefined),
+  });
+  if (exitCode !== 0) process.exitCode = exitCode;
 }

@@ -61,6 +61,13 @@ export const BUNDLES: readonly Mutation[] = [
     title: 'after each edit',
   },
   {
+    name: 'generator: a changed declaration file is still shared',
+    file: 'codegen/src/shared-declarations.ts',
+    find: ' && parsed.changeTime === changeTime',
+    replace: '',
+    test: 'codegen/test/shared-declarations.test.ts',
+  },
+  {
     name: 'bundles: a new query does not start the switch',
     file: 'packages/decoraft/src/host/duties/machine-versions.ts',
     find: 'if (!isAdded || machines.activations.isHeld)',
