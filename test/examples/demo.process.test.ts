@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const demo = fileURLToPath(new URL('../../examples/key-value/dist/demo.js', import.meta.url));
 
-it('the demo kills the leader and loses nothing', async () => {
+it('the demo kills the leader and loses nothing', { tags: 'long' }, async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 170_000 });
   expect(stdout).toContain('over mutual TLS');
   const lines = stdout.trim().split('\n').slice(-6);

@@ -42,8 +42,10 @@ test.each(findCheapSeeds(scaled(4)))('seed %i of the swarm has no violation', as
   expect((await new Swarm(seed).run()).violation).toBeUndefined();
 });
 
-test.each(seeds(1))('the map and the coordination collections keep their promises: seed %i', (seed) =>
-  expectNoViolation(seed, 'maps locks semaphores elections barriers', NETWORK_FAULTS),
+test.each(seeds(1))(
+  'the map and the coordination collections keep their promises: seed %i',
+  { tags: 'long' },
+  (seed) => expectNoViolation(seed, 'maps locks semaphores elections barriers', NETWORK_FAULTS),
 );
 
 test.each(seeds(1))('repairs lose no write, also during a split: seed %i', { tags: 'long' }, (seed) =>
@@ -211,7 +213,7 @@ test.each(seeds(1))('purges remove deleted data and nothing else: seed %i', { ta
   expectNoViolation(seed, 'history maxHistoryMs=2000 durationMs=4000', NODE_FAULTS),
 );
 
-test.each(seeds(1))('workflows and sagas keep their books: seed %i', (seed) =>
+test.each(seeds(1))('workflows and sagas keep their books: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(seed, 'workflows sagas durationMs=2000', 'transfer snapshot'),
 );
 
@@ -261,13 +263,17 @@ test('a world with all features has no violation', { tags: 'long', timeout: 600_
   expect(drawn.filter(({ name }) => !pairs.includes(`${name} + ${name}`)).length).toBeLessThan(5);
 });
 
-test('a placed group splits and moves under faults, and clients behind one node lose nothing', async () => {
-  const focus =
-    'single-machine messages events splits placed drains tiedClients=2 kill isolation clients=3 durationMs=4000';
-  const { report, violation } = await new Swarm(1, focus).run();
-  expect(violation).toBeUndefined();
-  expect(Math.min(report.moves, report.splits)).toBeGreaterThan(0);
-});
+test(
+  'a placed group splits and moves under faults, and clients behind one node lose nothing',
+  { tags: 'long' },
+  async () => {
+    const focus =
+      'single-machine messages events splits placed drains tiedClients=2 kill isolation clients=3 durationMs=4000';
+    const { report, violation } = await new Swarm(1, focus).run();
+    expect(violation).toBeUndefined();
+    expect(Math.min(report.moves, report.splits)).toBeGreaterThan(0);
+  },
+);
 
 test('a seed repeats its run, and the table names the pairs that it lacks', async () => {
   const run = () => new Swarm(1, 'messages backups idempotency-keys nodes=1 durationMs=2000').run();
