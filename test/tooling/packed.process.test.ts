@@ -230,6 +230,9 @@ it('a token grants its roles', async () => {
 });
 
 it('a machine is tested without a cluster', { tags: 'long' }, async () => {
+  // The page tells readers without Vitest to change this import.
+  const source = documentedFiles().get('wallet.test.ts')!;
+  writeFileSync(join(folder, 'wallet.test.ts'), source.replace("'vitest'", "'node:test'"));
   const files = ['wallet.test.ts', 'leases.test.ts'];
   expect(await run('node', '--import', 'tsx', '--test', ...files)).toContain('pass 2');
 });
