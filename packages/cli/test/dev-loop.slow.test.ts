@@ -2,7 +2,6 @@ import { connect } from 'decoraft/internal/client';
 import { stableHash } from 'decoraft/internal/base';
 import { offerDrafts } from 'decoraft/internal/server';
 import type { DecoraftNode } from 'decoraft/server';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { createLogger, createServer } from 'vite';
 import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest';
 import { freePeers } from '../../../test/support/node-process.js';
@@ -113,12 +112,11 @@ test.for([
   ['a constructor', withMember(SECOND, 'constructor() { super(); while (this.count === 0); }')],
   ['a module', `${SECOND} while (true);`],
 ] as const)('the previous code survives an endless loop in %s', { tags: 'long' }, async ([, endless]) => {
-  const { call, project, read, save } = await start('machines: { counter: new Counter() }');
-  const dateMethods = Object.getOwnPropertyDescriptors(Date.prototype);
+  const { call, isDateIntact, project, read, save } = await start('machines: { counter: new Counter() }');
   await call('counter/add');
   save(endless);
   await expect.poll(() => project.errors.join()).toMatch(/keeps running.*endless loop/);
-  expect(Object.getOwnPropertyDescriptors(Date.prototype)).toEqual(dateMethods);
+  expect(await isDateIntact()).toBe(true);
   await expect.poll(() => read('counter/read')).toBe('first 1');
   save(SECOND);
   await expect.poll(() => read('counter/read')).toBe('second 1');
@@ -134,20 +132,35 @@ test('a node in production takes no drafts', () => {
 
 /** Runs one node with these options in a dev server. Calls use its HTTP API. */
 async function start(options: string, { files = {}, isReleased = false } = {}) {
-  const workspace = new Workspace({ 'counter.machine.ts': COUNTER, ...files }).install();
+  const workspace = new Workspace({
+    'package.json': '{ "type": "module" }',
+    'starts.txt': '',
+    'counter.machine.ts': COUNTER,
+    ...files,
+  }).install();
   const peers = await freePeers(['a']);
   const fixed = JSON.stringify({ id: 'a', peers, http: true, dataDir: workspace.path('data') });
   workspace.write(
     'nodes.ts',
-    `import { entities } from 'decoraft/server';
+    `import { entities, startNode } from 'decoraft/server';
+    import { appendFileSync } from 'node:fs';
+    import { isDeepStrictEqual } from 'node:util';
     import { Counter, Flow } from './generated/operations.js';
-    export default [{ ...${fixed}, logger: { log() {} }, ${options} }];`,
+    const { server } = await startNode({ ...${fixed}, logger: { log() {} }, ${options} });
+    const getDateMethods = () => Object.getOwnPropertyDescriptors(Date.prototype);
+    const dateMethods = getDateMethods();
+    server.route('/date', () => ({ status: isDeepStrictEqual(getDateMethods(), dateMethods) ? 200 : 500, body: '' }));
+    appendFileSync('starts.txt', '.');`,
   );
   if (isReleased) expect(await workspace.run('release')).toMatchObject({ code: 0 });
-  const seen = { workspace, startCount: 0, errors: [] as string[], infos: [] as string[] };
-  const countStart = (): void => void seen.startCount++;
-  subscribe('decoraft.dev', countStart);
-  onTestFinished(() => void unsubscribe('decoraft.dev', countStart));
+  const seen = {
+    workspace,
+    get startCount() {
+      return workspace.read('starts.txt').length;
+    },
+    errors: [] as string[],
+    infos: [] as string[],
+  };
   onTestFailed(() => console.error(seen.errors.join('\n')));
   const server = await createServer({
     root: workspace.root,
@@ -157,7 +170,7 @@ async function start(options: string, { files = {}, isReleased = false } = {}) {
       error: (text) => void seen.errors.push(text),
       info: (text) => void seen.infos.push(text),
     },
-    plugins: [decoraft({ nodes: 'nodes.ts' })],
+    plugins: [decoraft({ program: 'nodes.ts' })],
     server: { port: 0, host: '127.0.0.1' },
     optimizeDeps: { noDiscovery: true },
   });
@@ -176,6 +189,7 @@ async function start(options: string, { files = {}, isReleased = false } = {}) {
   return {
     project: Object.assign(seen, { cluster }),
     read,
+    isDateIntact: async () => (await fetch(`http://${peers['a']}/date`)).ok,
     call: (path: string) =>
       read(path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }),
     save: (text: string) => workspace.write('counter.machine.ts', text),

@@ -1,5 +1,6 @@
 /** The React starter in Chromium, as "Getting started" and "Deploy" describe it. */
 import { connect } from 'decoraft/client';
+import { stableHash } from 'decoraft/internal/base';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../support/node-process.js';
@@ -108,18 +109,23 @@ void test('two users share a team in the production build', async (context) => {
   });
 
   await context.test('a removal ends the list at once', async () => {
+    // The page hides the list by itself, so also follow it with a client that does not.
+    const teamId = await grace.page.evaluate(`new URLSearchParams(location.search).get('team')`);
+    const query = { machine: 'teams', name: 'tasks', operation: stableHash('tasks') };
+    const list = (await connectAs(context, grace)).live({ ...query, args: [teamId, 'all', { limit: 50 }] });
+    list.subscribe(() => undefined);
+    await until('the list is live', () => list.current?.items.length === 2);
     const startMs = performance.now();
     await ada.click('Remove Grace Hopper');
     await grace.see('You are not a member of this team.');
     await grace.seeTasks();
+    await until('the node ends the list', () => list.getSnapshot().error?.code === 'PermissionDenied');
     context.diagnostic(`the list ended after ${Math.round(performance.now() - startMs)} ms`);
     await grace.saveScreenshot('removed');
   });
 
   await context.test('logging out ends the token, also on another server', async () => {
-    const token = await ada.page.evaluate(`fetch('/api/token', { method: 'POST' }).then((it) => it.text())`);
-    const copy = await connect([`127.0.0.1:${deploy.port(2103)}`], { token });
-    context.after(() => copy.close());
+    const copy = await connectAs(context, ada);
     await ada.click('Log out');
     await ada.see('Create your account');
     await until('the copy of the token is refused', () => copy.status === 'unauthenticated');
@@ -136,3 +142,11 @@ void test('two users share a team in the production build', async (context) => {
     await ada.see('Create your account');
   });
 });
+
+/** Connects to the third node with a token of the user's page. */
+async function connectAs(context, { page }) {
+  const token = await page.evaluate(`fetch('/api/token', { method: 'POST' }).then((it) => it.text())`);
+  const cluster = await connect([`127.0.0.1:${deploy.port(2103)}`], { token });
+  context.after(() => cluster.close());
+  return cluster;
+}

@@ -10,7 +10,7 @@ const search = new URLSearchParams(location.search);
 
 export function App({ app, user }: { app: AppClient; user: { id: string; name: string } }) {
   const { value: teams, error } = useLive(app.profiles.get(user.id).teams);
-  const teamId = search.size === 0 ? teams?.[0]?.id : search.get('team');
+  const teamId = search.has('new') ? undefined : (search.get('team') ?? teams?.[0]?.id);
   const team = teams?.find(({ id }) => id === teamId);
   const invitationId = search.get('invitation');
 

@@ -28,7 +28,7 @@ export function AuthForm({ onSubmit, children }: Props) {
   }
 
   return (
-    <form onSubmit={submit}>
+    <form onSubmit={(event) => void submit(event)}>
       <fieldset disabled={isPending}>{children}</fieldset>
       {message && <p role="alert">{message}</p>}
     </form>

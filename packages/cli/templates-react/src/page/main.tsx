@@ -25,7 +25,7 @@ async function start() {
   } catch (error) {
     console.warn(error);
     root.render(<p className="note">Waiting for the server…</p>);
-    setTimeout(start, RETRY_MS);
+    setTimeout(() => void start(), RETRY_MS);
   }
 }
 

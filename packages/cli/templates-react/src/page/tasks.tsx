@@ -74,10 +74,10 @@ export function Tasks({ app, teamId, teamName }: { app: AppClient; teamId: strin
         {list.items.map(({ key, title, isDone }) => (
           <li key={key}>
             <label>
-              <input type="checkbox" checked={isDone} onChange={() => setDone.run(key, !isDone)} />
+              <input type="checkbox" checked={isDone} onChange={() => void setDone.run(key, !isDone)} />
               <span>{title}</span>
             </label>
-            <button aria-label={`Remove ${title}`} onClick={() => remove.run(key)}>
+            <button aria-label={`Remove ${title}`} onClick={() => void remove.run(key)}>
               ×
             </button>
           </li>

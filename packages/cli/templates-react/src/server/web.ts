@@ -29,7 +29,8 @@ export async function startWebServer({ auth, nodeAddress, secret }: Options): Pr
   });
   app.use(express.static(PAGE_FOLDER));
 
-  const server = createServer(app);
+  // A proxy reuses an idle connection for up to ten minutes, and its request would fail if that closed earlier.
+  const server = createServer({ keepAliveTimeout: 620_000 }, app);
   // The node checks the origin and the token of each WebSocket. Without TLS, it only accepts them from 127.0.0.1.
   server.on('upgrade', (request, socket, head) => {
     const options = { localAddress: '127.0.0.1' };
