@@ -19,6 +19,7 @@ type Printed = any;
 
 const DENIED = 'PermissionDenied';
 const PACKED = '../tooling/packed.process.test.ts';
+const ATTACHMENTS = '../rigs/stacks/attachments/check.mjs';
 const SAMPLES = new Map(listSamples());
 const EDITOR = 'guide/model-your-data.md: Person, Workspace, Note';
 const EXPENSE = 'guide/workflows.md: Budget, Expense';
@@ -37,6 +38,9 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
     'a backend erases entities and runs',
   ],
   'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
+  'guide/attachments.md: Attachment': [ATTACHMENTS, 'neither exceed the limits'],
+  'guide/attachments.md: Project': [ATTACHMENTS, 'strangers and former members get no URL'],
+  'guide/attachments.md: Bucket': [ATTACHMENTS, 'nor fake or replace an upload'],
   'guide/shop.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
   'guide/shop.md: Cart': ['shop.test.ts', 'cannot read a cart'],
   'guide/shop.md: Order': ['shop.test.ts', 'cannot replace an order'],
@@ -47,6 +51,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
 
 /** These only sign in the users of an attacked sample, and have no rule themselves. */
 const CALLERS = [
+  'guide/login.md: const handbooks = testMachine(machines.handbooks(), { receivers: { ...machines, ...authMachines } });',
   'guide/testing.md: wallet.test.ts',
   'guide/shop.md: vite.config.ts',
   'guide/workflows.md: expenses.ts',
@@ -203,6 +208,9 @@ attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
   teams.get('eve').invite('ada');
   expect(() => teams.get('ada').invite('eve')).toThrow(DENIED);
   expect(teams.get('ada').others).toThrow(DENIED);
+  teams.$principal = user('ada');
+  expect(teams.get('eve').others()).toEqual([]);
+  expect(() => teams.get('eve').invite('mallory')).toThrow(DENIED);
 });
 
 attack('operations/erase.md: Profile, Email', 'a user cannot release the address of another', () => {
@@ -224,6 +232,15 @@ attack('guide/getting-started.md: Goal', 'a user reaches only the goal of her ow
   expect(() => goals.get('blue').write('x'.repeat(101))).toThrow('100 characters');
   for (const call of [() => goals.get('red').write('Lose'), goals.get('red').read])
     expect(call).toThrow(DENIED);
+});
+
+attack('guide/login.md: Handbook', 'only an owner writes, and only members read', () => {
+  const handbooks: Printed = testMachine(entities(printed.Handbook), { receivers: authMachines });
+  testAuth(handbooks).addMember('eve', 'blue', 'member');
+  handbooks.$principal = user('eve');
+  expect(handbooks.get('blue').read().text).toBe('');
+  expect(() => handbooks.get('blue').write('Spam')).toThrow(DENIED);
+  expect(handbooks.get('red').read).toThrow(DENIED);
 });
 
 attack('guide/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
