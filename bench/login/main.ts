@@ -31,7 +31,7 @@ const auth = betterAuth({
 const { adapter } = await auth.$context;
 const body = { name: 'Ada', email: 'ada@example.org', password: 'correct horse' };
 const response = await auth.api.signUpEmail({ body, asResponse: true });
-const headers = { cookie: response.headers.getSetCookie()[0]!.split(';')[0]! };
+const headers = { cookie: response.headers.getSetCookie().join('; ') };
 const listUsers = (query: object) => auth.api.listUsers({ headers, query: { limit: 20, ...query } });
 
 const requests = {
@@ -59,7 +59,8 @@ async function addUser(name: string): Promise<void> {
 
 let users = 0;
 for (const target of [1_000, Number(process.argv[2] ?? 20_000)]) {
-  while (users < target) await Promise.all(Array.from({ length: BATCH }, () => addUser(`u${users++}`)));
+  for (; users < target; users += BATCH)
+    await Promise.all(Array.from({ length: BATCH }, (_, at) => addUser(`u${users + at}`)));
   console.log(`${users} users, median in ms:`);
   for (const [name, request] of Object.entries(requests)) {
     const timesMs: number[] = [];

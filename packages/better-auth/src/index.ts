@@ -10,6 +10,7 @@ import { type PageRequest, ref } from 'decoraft';
 import type { AuthRecord } from './store/auth-record.machine.js';
 
 /** `ref` needs only the name of a class. Importing the class would copy the store into each release of the user. */
+// oxlint-disable-next-line typescript/no-extraneous-class
 const Records = class {
   static readonly entities = 'authRecords';
 } as unknown as typeof AuthRecord;
@@ -96,9 +97,10 @@ export function getOrganization(id: string): Organization | undefined {
  * Returns a record of any model, such as `team`, with the type that you name. Fields that are `null` are missing,
  * and arrays and JSON are strings.
  */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- Only the caller has the types of its plug-ins.
 export function getRecord<Item>(model: string, id: string): Item | undefined {
   const key = `${model}/${id}`;
-  return ref.exists(Records, key) ? read<Item>(key) : undefined;
+  return ref.exists(Records, key) ? (read(key) as Item) : undefined;
 }
 
 /**
@@ -117,7 +119,7 @@ export function listRecords<Item>(
 ): RecordPage<Item> {
   const intersect = Object.entries(where).map(([field, value]) => [model, field, value] as const);
   const { items, next } = ref.asSystem(Records).byValue({ ...page, prefix: [model], intersect });
-  return { items: items.map(({ entity }) => read<Item>(entity)), next };
+  return { items: items.map(({ entity }) => read(entity) as Item), next };
 }
 
 function findMembers(where: Readonly<Record<string, string>>, page: PageRequest): RecordPage<Member> {
@@ -129,7 +131,7 @@ function findMembers(where: Readonly<Record<string, string>>, page: PageRequest)
   return { items: members, next };
 }
 
-function read<Item>(key: string): Item {
+function read(key: string): unknown {
   const fields = ref.asSystem(Records, key).readWithoutSecrets();
-  return { ...fields, id: String(fields['id']) } as Item;
+  return { ...fields, id: String(fields['id']) };
 }
