@@ -6,9 +6,9 @@ import { createAuth, getCredentials, signUp } from './support.js';
 useWorkspace();
 
 async function start() {
-  const { authRecords, authStore } = authMachines;
+  const { authLogouts, authRecords, authStore } = authMachines;
   const { client } = await startCluster(() => ({
-    machines: { authRecords: authRecords(), authStore: authStore() },
+    machines: { authLogouts: authLogouts(), authRecords: authRecords(), authStore: authStore() },
   }));
   return createAuth(client);
 }

@@ -114,12 +114,12 @@ it('gives a token the chosen roles, and no longer life than its session', async 
 
 it('lets no user read or change the store', async () => {
   const { id, page } = await createOwner('eve');
-  const { authRecords, authStore } = createAppClient(page.connection);
+  const { authLogouts, authRecords, authStore } = createAppClient(page.connection);
   const calls = [
     () => authRecords.get(`user/${id}`).read(),
     () => authRecords.byValue({ limit: 1 }),
     () => authStore.find({ model: 'user', where: [] }, undefined),
-    () => authStore.listLogouts(),
+    () => authLogouts.listLogouts(),
     () => authStore.write([]),
   ];
   for (const call of calls) await expect(call()).rejects.toThrow('PermissionDenied');

@@ -75,5 +75,5 @@ it('keeps a logout for ten minutes', () => {
     authStore.write([{ model, id, change: { kind: 'delete', where: [] } }]);
     directory.$advance(599_000);
   }
-  expect(authStore.listLogouts()).toEqual(['second', 'third']);
+  expect(directory.$receivers.authLogouts.listLogouts()).toEqual(['second', 'third']);
 });

@@ -1,7 +1,7 @@
 /**
  * `@decoraft/better-auth/server`: for the nodes and the web server.
  *
- * - `store/` has the machines: an entity for each record, and a single machine that searches and changes them.
+ * - `store/` has the machines: an entity for each record, a machine that searches and changes them, and the logouts.
  * - `adapter/` translates the calls of Better Auth for these machines.
  * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster.
  *

@@ -2,7 +2,7 @@
 import type { BetterAuthOptions } from 'better-auth';
 import { type Cluster, DecoraftError } from 'decoraft/client';
 import { createToken, type NodeOptions, type TokenOptions } from 'decoraft/server';
-import { AuthStoreClient } from './store/generated/auth-store.client.js';
+import { AuthLogoutsClient } from './store/generated/auth-logouts.client.js';
 import { TOKEN_TTL_MS } from './store/limits.js';
 
 /** The ID of a token is this prefix and the ID of its session. */
@@ -99,11 +99,13 @@ export class Logouts {
    */
   follow(cluster: Cluster): Promise<void> {
     return new Promise((resolve, reject) => {
-      new AuthStoreClient(cluster, 'authStore').live.listLogouts().subscribe(({ error, status, value }) => {
-        this.#sessions = value && new Set(value);
-        if (status === 'live') resolve();
-        if (status === 'failed') reject(error);
-      });
+      new AuthLogoutsClient(cluster, 'authLogouts').live
+        .listLogouts()
+        .subscribe(({ error, status, value }) => {
+          this.#sessions = value && new Set(value);
+          if (status === 'live') resolve();
+          if (status === 'failed') reject(error);
+        });
     });
   }
 }

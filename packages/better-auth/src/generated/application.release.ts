@@ -3,11 +3,13 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_938f28558389 } from '../releases/0001-938f28558389.release.js';
-import { read as part_e1aca90855a9 } from '../releases/parts/auth-record-class.e1aca90855a9.release.js';
-import { read as part_48a33756afbb } from '../releases/parts/auth-record-machine-ts.48a33756afbb.release.js';
-import { read as part_26382e112c05 } from '../releases/parts/auth-store-class.26382e112c05.release.js';
-import { read as part_2969c45c7835 } from '../releases/parts/auth-store-machine-ts.2969c45c7835.release.js';
+import { read as release1_9adf5a15d582 } from '../releases/0001-9adf5a15d582.release.js';
+import { read as part_0008c5b8ae7e } from '../releases/parts/auth-logouts-class.0008c5b8ae7e.release.js';
+import { read as part_5460b6ad10e9 } from '../releases/parts/auth-logouts-machine-ts.5460b6ad10e9.release.js';
+import { read as part_73fe5e594c16 } from '../releases/parts/auth-record-class.73fe5e594c16.release.js';
+import { read as part_a98b551314bb } from '../releases/parts/auth-record-machine-ts.a98b551314bb.release.js';
+import { read as part_43b147c49ee0 } from '../releases/parts/auth-store-class.43b147c49ee0.release.js';
+import { read as part_4be9d2646dd1 } from '../releases/parts/auth-store-machine-ts.4be9d2646dd1.release.js';
 import { read as part_8f36427a22ed } from '../releases/parts/constraints-ts.8f36427a22ed.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
 import { read as part_ef10c54caa78 } from '../releases/parts/limits-ts.ef10c54caa78.release.js';
@@ -17,25 +19,27 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: '938f28558389',
+  id: '9adf5a15d582',
   number: 1,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_938f28558389,
+    release1_9adf5a15d582,
   ],
   parts: {
-    'e1aca90855a9': part_e1aca90855a9,
-    '26382e112c05': part_26382e112c05,
+    '0008c5b8ae7e': part_0008c5b8ae7e,
+    '73fe5e594c16': part_73fe5e594c16,
+    '43b147c49ee0': part_43b147c49ee0,
+    'ef10c54caa78': part_ef10c54caa78,
+    '5460b6ad10e9': part_5460b6ad10e9,
     'a97a1f6441e7': part_a97a1f6441e7,
     '37a3b0da524f': part_37a3b0da524f,
-    'ef10c54caa78': part_ef10c54caa78,
+    'a98b551314bb': part_a98b551314bb,
     '8f36427a22ed': part_8f36427a22ed,
     '42e02eaaf001': part_42e02eaaf001,
     '1482ee073186': part_1482ee073186,
-    '2969c45c7835': part_2969c45c7835,
-    '48a33756afbb': part_48a33756afbb,
+    '4be9d2646dd1': part_4be9d2646dd1,
   },
 });

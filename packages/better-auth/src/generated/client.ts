@@ -2,11 +2,13 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import type { CallOptions, Cluster } from 'decoraft/client';
 import { combineClients, type CombinedClients, type EntitiesClient } from 'decoraft/generated/client';
+import { AuthLogoutsClient } from '../store/generated/auth-logouts.client.js';
 import { AuthRecordClient } from '../store/generated/auth-record.client.js';
 import { AuthStoreClient } from '../store/generated/auth-store.client.js';
 
 /** The clients of the application, by the names that its classes state. */
 export interface AppClient extends CombinedClients {
+  readonly authLogouts: AuthLogoutsClient;
   readonly authRecords: EntitiesClient<typeof AuthRecordClient>;
   readonly authStore: AuthStoreClient;
 }
@@ -14,6 +16,7 @@ export interface AppClient extends CombinedClients {
 /** Returns the clients for a connection. Sends nothing. `defaults` applies to all of their calls. */
 export function createAppClient(cluster: Cluster, defaults: CallOptions = {}): AppClient {
   return combineClients<AppClient>(defaults, {
+    authLogouts: (options) => new AuthLogoutsClient(cluster, 'authLogouts', options),
     authRecords: (options) => AuthRecordClient.entities(cluster, 'authRecords', options),
     authStore: (options) => new AuthStoreClient(cluster, 'authStore', options),
   });

@@ -1,5 +1,5 @@
 import { cmd, index, qry, ref, Secret, StateMachine, type TimerId } from 'decoraft';
-import { AuthStore } from './auth-store.machine.js';
+import { AuthLogouts } from './auth-logouts.machine.js';
 import { type KeyPart, toValueKey } from './keys.js';
 import { type Fields, getId, type Model, type Reference } from './records.js';
 
@@ -85,7 +85,7 @@ export class AuthRecord extends StateMachine {
   private announceRemoval(): void {
     // No token outlasts the expiry of its session.
     if (this.model === 'session' && this.getRemainingMs() > 0)
-      this.send(AuthStore).addLogout(getId(this.fields));
+      this.send(AuthLogouts).addLogout(getId(this.fields));
     if (this.hasChildren('cascade'))
       this.sendEach(AuthRecord, { index: 'byParent', prefix: [this.key, 'cascade'] }).remove();
     if (this.hasChildren('clear'))

@@ -2,7 +2,7 @@ import { cmd, qry, ref, StateMachine } from 'decoraft';
 import { AuthRecord } from './auth-record.machine.js';
 import { checkLength, checkUnique, createDuplicateError, resolveLinks } from './constraints.js';
 import { toRecordKey } from './keys.js';
-import { MAX_WRITES, TOKEN_TTL_MS } from './limits.js';
+import { MAX_WRITES } from './limits.js';
 import { countByIndex } from './plan.js';
 import {
   applyChange,
@@ -15,9 +15,6 @@ import {
 } from './records.js';
 import { type Cursor, type Page, readPage, toStamp } from './search.js';
 
-/** Outlasts the last token of a session, also if the clocks of the servers differ by minutes. */
-const KEEP_LOGOUT_MS = 2 * TOKEN_TTL_MS;
-
 /** A page that a transaction has read. */
 export interface Read {
   query: Query;
@@ -26,7 +23,7 @@ export interface Read {
 }
 
 /**
- * Searches and changes the records for the adapter, and lists the latest logouts. The queries are linearizable,
+ * Searches and changes the records for the adapter. The queries are linearizable,
  * because the request after a login or a logout may reach another web server.
  */
 export class AuthStore extends StateMachine {
@@ -34,8 +31,6 @@ export class AuthStore extends StateMachine {
   static override readonly roles = ['decoraft:backend'];
 
   private lastSerial = 0;
-  /** The time at which each session has ended, by its ID. The oldest comes first. */
-  private logouts = new Map<string, number>();
 
   @qry({ consistency: 'linearizable' }) find(query: Query, cursor: Cursor | undefined): Page {
     return readPage(query, cursor);
@@ -75,20 +70,6 @@ export class AuthStore extends StateMachine {
   /** Returns an ID for a record to which Better Auth has given none. */
   @cmd nextSerial(): number {
     return ++this.lastSerial;
-  }
-
-  /** Returns the IDs of the ended sessions, at least of those that may still have a valid token. */
-  @qry({ consistency: 'linearizable' }) listLogouts(): string[] {
-    return [...this.logouts.keys()];
-  }
-
-  @cmd({ internal: true }) addLogout(session: string): void {
-    const { time } = this.context;
-    for (const [oldest, endedMs] of this.logouts) {
-      if (endedMs + KEEP_LOGOUT_MS > time) break;
-      this.logouts.delete(oldest);
-    }
-    this.logouts.set(session, time);
   }
 }
 

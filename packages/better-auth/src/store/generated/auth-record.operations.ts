@@ -21,9 +21,9 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: '9e5903970448',
+    id: '6be707d9e37c',
     fingerprint: {
-      'command remove': 'fe1ead05af61',
+      'command remove': 'e871d200db5f',
       'command save': 'bd651ec25b29',
       'command unlink': '027abb7ee754',
       'field createdMs': '731e8a229f21',
@@ -31,12 +31,12 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
       'field fields': 'd647d96cba36',
       'field links': '17b5f9153100',
       'field model': 'b133ce779030',
-      hooks: 'a28d197a4f66',
+      hooks: 'e66e083ba270',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
       'count byValue': '3',
       'calls AuthRecord.byParent': 'true',
-      bundle: 'a897c28a637a',
+      bundle: '5db18d19ec7a',
     },
   }),
   receiverNames: [
@@ -44,7 +44,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-record.machine.ts': '8c161c7b',
+    '../auth-record.machine.ts': '6fd6bb34',
     '../keys.ts': 'e8a81bfc',
     '../records.ts': 'faed8dd7',
   },

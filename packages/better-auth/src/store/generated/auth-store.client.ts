@@ -7,7 +7,7 @@ import type { Cursor, Page } from '../search.js';
 import { TABLE } from './auth-store.table.js';
 
 /**
- * Searches and changes the records for the adapter, and lists the latest logouts. The queries are linearizable,
+ * Searches and changes the records for the adapter. The queries are linearizable,
  * because the request after a login or a logout may reach another web server.
  * @see {@link AuthStore}
  */
@@ -60,21 +60,12 @@ export class AuthStoreClient extends MachineClient {
     return this.command('nextSerial', []);
   }
 
-  /**
-   * Returns the IDs of the ended sessions, at least of those that may still have a valid token.
-   * @see {@link AuthStore.listLogouts}
-   */
-  listLogouts(): Promise<string[]> {
-    return this.query('listLogouts', [], 'linearizable');
-  }
-
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<AuthStoreClient, 'find' | 'count' | 'isCurrent' | 'listLogouts'> {
+  get live(): LiveQueries<AuthStoreClient, 'find' | 'count' | 'isCurrent'> {
     return this.liveQueries({
       find: 'linearizable',
       count: 'linearizable',
       isCurrent: 'linearizable',
-      listLogouts: 'linearizable',
     });
   }
 }

@@ -9,24 +9,21 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       lastSerial: 'number',
-      logouts: 'Map<string, number>',
     },
   },
   ...application.getFacts('AuthStore', {
-    id: 'f9313a5288ea',
+    id: 'ea9c4351e613',
     fingerprint: {
-      'command addLogout': '146e317792db',
       'command commit': '184f26996663',
       'command nextSerial': '3039d8f0d5ac',
       'command write': 'e44dad1caa8c',
       'field lastSerial': '731e8a229f21',
-      'field logouts': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
       'calls AuthRecord.$keys': 'true',
       'calls AuthRecord.*': 'true',
       'calls AuthRecord.byValue': 'true',
       'calls AuthRecord.read': 'true',
-      bundle: '98f2239a783c',
+      bundle: '1ac0ecfec1fb',
     },
   }),
   receiverNames: [
@@ -34,7 +31,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-store.machine.ts': '03d0f352',
+    '../auth-store.machine.ts': 'ef1c1042',
     '../constraints.ts': '8a543f31',
     '../keys.ts': 'e8a81bfc',
     '../limits.ts': 'fd1d5298',

@@ -10,8 +10,6 @@ qry isCurrent(reads: Read[]): boolean
 cmd write(writes: Write[]): Fields[]
 cmd commit(reads: Read[], writes: Write[]): boolean
 cmd nextSerial(): number
-qry listLogouts(): string[]
-internal cmd addLogout(session: string): void
 type Change = { kind: "create"; set: Fields } | { kind: "update"; where: Condition[]; set: Fields;
   increment: Record<string, number> } | { kind: "delete"; where: Condition[] }
 type Condition = { field: string; operator: "in" | "not_in" | "lt" | "lte" | "gt" | "gte" | "contains" |
