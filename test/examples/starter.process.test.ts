@@ -1,5 +1,7 @@
 /** The project of `decoraft init --react`, with the packages of this repository. The stack `react-page` adds a browser. */
 import { readFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { Running, Workspace } from '../../packages/cli/test/command.js';
 import { freePeers } from '../support/node-process.js';
@@ -40,6 +42,7 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
 
   expect((await eve('update-user', { name: 'x'.repeat(5_000) })).status).toBe(413);
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
+  expect(await sendMalformedUpgrade(url, '/metrics')).toContain('This port serves');
 }, 300_000);
 
 it.each(['templates', 'templates-react'])('the notes in %s name only pages that exist', (folder) => {
@@ -75,6 +78,20 @@ async function signUp(url: string, name: string) {
   });
   headers.cookie = response.headers.getSetCookie()[0]!.split(';')[0]!;
   return call;
+}
+
+/** The proxy turns an upgrade with a body into a plain request. Returns the response. */
+function sendMalformedUpgrade(url: string, path: string): Promise<string> {
+  const { hostname, port } = new URL(url);
+  const socket = createConnection(Number(port), hostname);
+  const headers = [
+    'Host: localhost',
+    'Connection: upgrade',
+    'Upgrade: websocket',
+    'Transfer-Encoding: chunked',
+  ];
+  socket.write(`GET ${path} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`);
+  return text(socket);
 }
 
 async function readId(request: Promise<Response>): Promise<string> {

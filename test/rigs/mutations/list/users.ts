@@ -209,6 +209,13 @@ export const USERS: readonly Mutation[] = [
     replace: 'TEAM_ROUTES.length === 0',
   },
   {
+    name: 'starter: a malformed upgrade reads the metrics',
+    test: 'test/examples/starter.process.test.ts',
+    file: 'packages/cli/templates-react/src/server/web.ts',
+    find: 'ignorePath: true',
+    replace: 'ignorePath: false',
+  },
+  {
     name: 'starter: the login reads large bodies',
     test: 'test/examples/starter.process.test.ts',
     file: 'packages/cli/templates-react/src/server/web.ts',

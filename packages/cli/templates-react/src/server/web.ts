@@ -33,7 +33,8 @@ export async function startWebServer({ auth, nodeAddress, secret }: Options): Pr
   const server = createServer({ keepAliveTimeout: 620_000 }, app);
   // The node checks the origin and the token of each WebSocket. Without TLS, it only accepts them from 127.0.0.1.
   server.on('upgrade', (request, socket, head) => {
-    const options = { localAddress: '127.0.0.1' };
+    // With its own path, a malformed upgrade could read the node's other routes, such as /metrics.
+    const options = { localAddress: '127.0.0.1', ignorePath: true };
     proxyUpgrade(`ws://${nodeAddress}`, request, socket, head, options).catch(() => socket.destroy());
   });
   const host = process.env['NODE_ENV'] === 'production' ? undefined : '127.0.0.1';
