@@ -112,6 +112,15 @@ it('gives a token the chosen roles, and no longer life than its session', async 
   expect(claims.exp * 1_000).toBeLessThan(expiresAt.getTime() + 10_000);
 });
 
+it('gives machines a name as a string, whatever its user has sent', async () => {
+  const { headers, page } = await createOwner('mallory');
+  const rename = (name: unknown) => auth.api.updateUser({ headers, body: { name: name as string } });
+  await rename(5);
+  await expect(rename(null)).rejects.toThrow('user.name is required');
+  await page.handbook.write('Hello');
+  expect((await page.handbook.read()).author).toBe('5');
+});
+
 it('lets no user read or change the store', async () => {
   const { id, page } = await createOwner('eve');
   const { authLogouts, authRecords, authStore } = createAppClient(page.connection);

@@ -1,6 +1,6 @@
 import type { BetterAuthDBSchema, DBFieldAttribute } from 'better-auth/db';
 import type { CleanedWhere } from 'better-auth/adapters';
-import { Secret } from 'decoraft/client';
+import { DecoraftError, Secret } from 'decoraft/client';
 import type { Condition, Fields, Model, Reference, Value } from '../store/records.js';
 
 /** A record as Better Auth passes it to an adapter: under the names of the columns that an SQL table would have. */
@@ -53,6 +53,7 @@ export class ModelMapping {
 
   toFields(row: Row): Fields {
     const given = Object.entries(row).filter(([, value]) => value !== undefined);
+    for (const [column, value] of given) this.#checkRequired(this.toField(column), value);
     return Object.fromEntries(
       given.map(([column, value]) => [this.toField(column), this.#toValue(column, value)]),
     );
@@ -79,11 +80,22 @@ export class ModelMapping {
     return row;
   }
 
+  #checkRequired(field: string, value: unknown): void {
+    if (value === null && this.#attributes[field]?.required)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${this.model.name}.${field} is required; pass a value, not null`,
+      );
+  }
+
   #toValue(column: string, value: unknown): Value {
     const field = this.toField(column);
     const { references, returned, type } = this.#attributes[field] ?? {};
     // Machines have the IDs of users as strings, also if Better Auth generates numbers.
     if (references?.field === 'id') return typeof value === 'number' ? String(value) : (value as Value);
+    // Better Auth passes on any JSON as the name of a user, and relies on the type of the column.
+    if (type === 'string' && (typeof value === 'number' || typeof value === 'boolean'))
+      return this.#toValue(column, String(value));
     if (typeof value !== 'string') return value as Value;
     if (type === 'date') return new Date(value);
     return returned === false || UNMARKED_SECRET.test(`${this.model.name}.${field}`)

@@ -26,6 +26,20 @@ export const LOGINS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'login: a text field stores a number',
+    test: 'test/login/login.slow.test.ts',
+    file: `${SOURCES}/adapter/model-mapping.ts`,
+    find: "type === 'string'",
+    replace: 'false',
+  },
+  {
+    name: 'login: a required field stores null',
+    test: 'test/login/login.slow.test.ts',
+    file: `${SOURCES}/adapter/model-mapping.ts`,
+    find: 'this.#attributes[field]?.required',
+    replace: 'false',
+  },
+  {
     name: 'login: a write ignores its condition',
     test: 'test/login/adapter.slow.test.ts',
     file: `${SOURCES}/store/auth-store.machine.ts`,
