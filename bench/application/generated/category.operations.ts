@@ -19,7 +19,7 @@ export const Category: typeof Source = defineOperations(Source, TABLE, {
     'members',
   ],
   sources: {
-    '../category.machine.ts': '50f0d486',
+    '../category.machine.ts': 'dbc98c4b',
   },
 });
 export type Category = Source;
