@@ -1,12 +1,16 @@
 /** The project of `decoraft init --react`, with the packages of this repository. The stack `react-page` adds a browser. */
 import { readFileSync } from 'node:fs';
+import { request as createRequest, type IncomingMessage } from 'node:http';
 import { createConnection } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { expect, it } from 'vitest';
+import { connect } from 'decoraft/client';
+import { stableHash } from 'decoraft/internal/base';
+import { expect, it, onTestFinished } from 'vitest';
 import { Running, Workspace } from '../../packages/cli/test/command.js';
 import { freePeers } from '../support/node-process.js';
 
 const ORIGIN = 'http://app.example.org';
+const PROXY = '127.0.0.2';
 
 it('the React starter compiles, passes its tests, and admits only the holder of an invitation', async () => {
   const project = new Workspace();
@@ -37,8 +41,34 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
     expect((await ada(`organization/${route}?organizationId=${organizationId}`)).status).toBe(403);
   expect((await eve('organization/accept-invitation', { invitationId })).status).toBe(403);
   expect((await grace('organization/accept-invitation', { invitationId: withdrawnId })).status).toBe(400);
-  expect((await grace('organization/accept-invitation', { invitationId })).status).toBe(200);
+  const accepted = await grace('organization/accept-invitation', { invitationId });
+  expect(accepted.status).toBe(200);
+  const { member } = (await accepted.json()) as { member: { id: string } };
   expect((await grace('organization/accept-invitation', { invitationId })).status).toBe(400);
+
+  const promotion = { organizationId, memberId: member.id, role: 'owner' };
+  expect((await grace('organization/update-member-role', promotion)).status).toBe(403);
+  expect((await ada('organization/update-member-role', promotion)).status).toBe(200);
+  await readId(grace('organization/invite-member', { ...invitee, email: 'alan@example.org' }));
+
+  expect(await findLoginAddress(url, '127.0.0.3', '')).toBe('127.0.0.3');
+  expect(await findLoginAddress(url, '127.0.0.3', '192.0.2.1')).toBe('127.0.0.3');
+  expect(await findLoginAddress(url, PROXY, '192.0.2.1, 192.0.2.2')).toBe('192.0.2.2');
+
+  // `Team.tasks` spreads its page into the options of an index of all teams.
+  const blueId = await readId(eve('organization/create', { name: 'Blue', slug: 'blue' }));
+  const [callAsAda, callAsEve] = [await connectAs(url, ada), await connectAs(url, eve)];
+  for (const key of [1, 2]) await callAsAda('tasks', 'create', `${organizationId}/${key}`, 'Secret');
+  await callAsEve('tasks', 'create', `${blueId}/1`, 'Own');
+  const { next } = (await callAsAda('teams', 'tasks', organizationId, 'all', { limit: 1 })) as {
+    next: string;
+  };
+  const listAsEve = (page: object) => callAsEve('teams', 'tasks', blueId, 'all', { limit: 9, ...page });
+  const red = [organizationId];
+  for (const page of [{ prefix: red }, { intersect: [red] }, { min: red, max: red }])
+    expect(await listAsEve(page)).toMatchObject({ items: [{ title: 'Own' }] });
+  for (const page of [{ after: next }, { through: next }])
+    expect(JSON.stringify(await listAsEve(page))).not.toContain('Secret');
 
   expect((await eve('update-user', { name: 'x'.repeat(5_000) })).status).toBe(413);
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
@@ -56,10 +86,17 @@ function read(path: string): string {
 
 async function startServer(project: Workspace): Promise<string> {
   const { node, web } = await freePeers(['node', 'web']);
-  const variables = `PAGE_ORIGIN=${ORIGIN}\nPORT=${web!.split(':')[1]}\nDECORAFT_LISTEN=${node}\n`;
+  const variables = `PAGE_ORIGIN=${ORIGIN}\nPORT=${web!.split(':')[1]}\nDECORAFT_LISTEN=${node}\nTRUSTED_PROXIES=${PROXY}\n`;
   project.write('.env', project.read('.env') + variables);
   const server = new Running(project.root, ['--env-file=.env', '--import', 'tsx', 'src/node.ts']);
-  await server.until('the web server', () => server.output.includes('Page:'));
+  // As soon as the probe succeeds, a proxy sends requests.
+  const probe = () =>
+    fetch(`http://${node}/readyz`).then(
+      ({ status }) => status,
+      () => server.errors,
+    );
+  await expect.poll(probe, { interval: 1, timeout: 90_000 }).toBe(200);
+  expect((await fetch(`http://${web}/api/auth/ok`)).status).toBe(200);
   return `http://${web}`;
 }
 
@@ -80,6 +117,23 @@ async function signUp(url: string, name: string) {
   return call;
 }
 
+/** Logs in, and returns the address whose attempts Better Auth counts. */
+async function findLoginAddress(url: string, localAddress: string, forwardedFor: string): Promise<string> {
+  const headers = {
+    'content-type': 'application/json',
+    origin: ORIGIN,
+    ...(forwardedFor && { 'x-forwarded-for': forwardedFor }),
+  };
+  const login = await new Promise<IncomingMessage>((resolve, reject) => {
+    createRequest(`${url}/api/auth/sign-in/email`, { method: 'POST', headers, localAddress }, resolve)
+      .on('error', reject)
+      .end(JSON.stringify({ email: 'ada@example.org', password: 'long enough' }));
+  });
+  const cookie = login.resume().headers['set-cookie']![0]!.split(';')[0]!;
+  const response = await fetch(`${url}/api/auth/get-session`, { headers: { cookie } });
+  return ((await response.json()) as { session: { ipAddress: string } }).session.ipAddress;
+}
+
 /** The proxy turns an upgrade with a body into a plain request. Returns the response. */
 function sendMalformedUpgrade(url: string, path: string): Promise<string> {
   const { hostname, port } = new URL(url);
@@ -98,4 +152,13 @@ async function readId(request: Promise<Response>): Promise<string> {
   const body = await (await request).json();
   expect(body).toHaveProperty('id');
   return (body as { id: string }).id;
+}
+
+/** Returns a function that sends any arguments to a method, which a generated client would check first. */
+async function connectAs(url: string, user: Awaited<ReturnType<typeof signUp>>) {
+  const token = await (await user('../token', {})).text();
+  const cluster = await connect([`${url.replace('http', 'ws')}/db`], { token });
+  onTestFinished(() => cluster.close());
+  return (machine: string, name: string, ...args: unknown[]) =>
+    cluster[name === 'create' ? 'command' : 'query']({ machine, name, operation: stableHash(name), args });
 }

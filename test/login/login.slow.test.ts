@@ -91,6 +91,22 @@ it('ends the access of a page at its logout, but not that of another device', as
   await phone.handbook.write('Still here');
 });
 
+it.each(['revocation', 'password'])(
+  'ends more sessions than Better Auth lists by default: %s',
+  async (name) => {
+    const { headers, id } = await signUp(auth, name);
+    const { adapter, internalAdapter } = await auth.$context;
+    await Promise.all(Array.from({ length: 110 }, () => internalAdapter.createSession(id)));
+
+    const { password } = getCredentials(name);
+    const body = { currentPassword: password, newPassword: 'battery staple', revokeOtherSessions: true };
+    if (name === 'password') await auth.api.changePassword({ headers, body });
+    else await auth.api.revokeOtherSessions({ headers });
+    const countSessions = () => adapter.count({ model: 'session', where: [{ field: 'userId', value: id }] });
+    await expect.poll(countSessions, { timeout: 10_000 }).toBe(1);
+  },
+);
+
 it('refuses the tokens of logins until it has loaded the logouts', () => {
   const principal = { id: 'ada', roles: [] };
   const { isRevoked } = new Logouts();

@@ -48,13 +48,24 @@ export function decoraftAdapter(
   const store = new AuthStoreClient(cluster, 'authStore').with(callOptions);
   return (options) => {
     const create = (database: Database, transaction: DBAdapter['transaction'] | false): DBAdapter =>
-      createAdapterFactory({
-        config: { adapterId: 'decoraft', adapterName: 'Decoraft', transaction },
-        adapter: (helpers) => createMethods(store, database, helpers),
-      })(options);
+      withAllSessions(
+        createAdapterFactory({
+          config: { adapterId: 'decoraft', adapterName: 'Decoraft', transaction },
+          adapter: (helpers) => createMethods(store, database, helpers),
+        })(options),
+      );
     return create(new DirectDatabase(store), (work) =>
       runTransaction(store, (database) => work(create(database, false))),
     );
+  };
+}
+
+/** Better Auth ends a list after 100 records by default, and `revokeOtherSessions` only revokes those that it lists. */
+function withAllSessions(adapter: DBAdapter): DBAdapter {
+  return {
+    ...adapter,
+    findMany: (search) =>
+      adapter.findMany(search.model === 'session' ? { ...search, limit: search.limit ?? Infinity } : search),
   };
 }
 

@@ -216,6 +216,27 @@ export const USERS: readonly Mutation[] = [
     replace: 'ignorePath: false',
   },
   {
+    name: 'starter: a caller chooses her address',
+    test: 'test/examples/starter.process.test.ts',
+    file: 'packages/cli/templates-react/src/server/web.ts',
+    find: '= request.ip',
+    replace: '??= request.ip',
+  },
+  {
+    name: 'starter: ready before the web server',
+    test: 'test/examples/starter.process.test.ts',
+    file: 'packages/cli/templates-react/src/node.ts',
+    find: "'not-serving'",
+    replace: "'serving'",
+  },
+  {
+    name: 'login: a revocation ends only 100 sessions',
+    test: 'test/login/login.slow.test.ts',
+    file: 'packages/better-auth/src/adapter/adapter.ts',
+    find: 'search.limit ?? Infinity',
+    replace: 'search.limit ?? 100',
+  },
+  {
     name: 'starter: the login reads large bodies',
     test: 'test/examples/starter.process.test.ts',
     file: 'packages/cli/templates-react/src/server/web.ts',

@@ -10,6 +10,11 @@ export function Members({ app, teamId, canManage }: { app: AppClient; teamId: st
   const remove = (id: string) =>
     auth.organization.removeMember({ organizationId: teamId, memberIdOrEmail: id });
 
+  async function makeOwner(id: string, name: string) {
+    if (confirm(`Make ${name} an owner of this team?`))
+      await auth.organization.updateMemberRole({ organizationId: teamId, memberId: id, role: 'owner' });
+  }
+
   return (
     <aside className="card">
       <h2>Members</h2>
@@ -19,9 +24,16 @@ export function Members({ app, teamId, canManage }: { app: AppClient; teamId: st
             <span>{name}</span>
             {isOwner && <small>owner</small>}
             {canManage && !isOwner && (
-              <AuthForm onSubmit={() => remove(id)}>
-                <button aria-label={`Remove ${name}`}>×</button>
-              </AuthForm>
+              <>
+                <AuthForm onSubmit={() => makeOwner(id, name)}>
+                  <button aria-label={`Make ${name} an owner`} title="Make owner">
+                    ☆
+                  </button>
+                </AuthForm>
+                <AuthForm onSubmit={() => remove(id)}>
+                  <button aria-label={`Remove ${name}`}>×</button>
+                </AuthForm>
+              </>
             )}
           </li>
         ))}

@@ -16,6 +16,7 @@ const TEAM_ROUTES = [
   '/organization/invite-member',
   '/organization/accept-invitation',
   '/organization/remove-member',
+  '/organization/update-member-role',
 ];
 
 const checkTeamRoute = createAuthMiddleware(async ({ path, request }) => {

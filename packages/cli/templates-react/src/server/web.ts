@@ -20,6 +20,12 @@ interface Options {
 /** Serves all that a browser needs on one port: the page, the login, and the connection to the node. */
 export async function startWebServer({ auth, nodeAddress, secret }: Options): Promise<void> {
   const app = express();
+  // Better Auth limits the attempts of the address in this header, which only a proxy may choose.
+  app.set('trust proxy', process.env['TRUSTED_PROXIES'] ?? 'loopback, uniquelocal');
+  app.use((request, _response, next) => {
+    request.headers['x-forwarded-for'] = request.ip;
+    next();
+  });
   // Better Auth would read a body of any size, and store a name of any length.
   app.all('/api/auth/*path', express.text({ type: () => true, limit: '4kb' }), toNodeHandler(auth));
   app.post('/api/token', async (request, response) => {
