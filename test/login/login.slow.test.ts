@@ -161,6 +161,9 @@ it('erases the records of a user, ends her access, and frees her address', async
     return keys.map((key) => key.split('/')[0]);
   };
   expect(await listModels()).toEqual(['account', 'member', 'session', 'user']);
+  let exported = '';
+  for await (const item of admin.exportData({ principal: id })) exported += JSON.stringify(item);
+  for (const field of ['password', 'token']) expect(exported).toContain(`"${field}":"[secret]"`);
 
   expect((await admin.erase({ principal: id })).failedCleanups).toEqual([]);
   expect(await listModels()).toEqual([]);

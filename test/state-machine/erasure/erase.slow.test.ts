@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { DecoraftError } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { RepairClient } from 'decoraft/internal/server';
-import { takeBackup } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MOVES } from '../split/support.js';
 import { until } from '../../support/node-process.js';
@@ -23,8 +22,7 @@ it(
     await town.settle('grace', 'kept');
     await call(ada, 'people', ADA).run('invite', 'guest');
     await call(ada, 'diaries', MOVES).run('write', 'private-moved');
-    const file = workspace.path('file');
-    await takeBackup({ from: addresses, secret, to: file });
+    const file = await town.takeBackup();
     await town.untilUploaded();
     const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
     await town.nodes[0]!.splitGroup('main');
@@ -54,7 +52,9 @@ it(
     expect(town.findInState('kept')).toEqual(PLACES);
     expect(await call(town.backend, 'people', 'guest').read('read')).toEqual(['invited', 0]);
     expect(await call(town.backend, 'diaries', 'shared').read('read')).toEqual(['hello', 'hello']);
-    expect((await erase('--force')).output).toContain('timers: 0\n');
+    const repeated = await erase('--force');
+    expect(repeated.output).toMatch(/^Erased nothing.*timers: 0\n/s);
+    expect(repeated.output).not.toContain('no copy after');
     expect(town.findFiles('backup/main/erasures', ADA)).toEqual([]);
 
     // A user may return, and a restore must keep the new data.
@@ -173,7 +173,7 @@ it(
   { tags: 'long' },
   async () => {
     const town = await Town.start(['a'], FAST);
-    const { addresses, backend, secret, workspace } = town;
+    const { backend } = town;
     await call(backend, 'diaries', 'ada').run('write', 'private');
     await town.admin.erase({ machine: 'diaries', key: 'ada' });
     await call(backend, 'diaries', 'ada').run('write', 'returned');
@@ -181,8 +181,7 @@ it(
     const { maxFingerprints } = replica.semantics.erasures;
     const fingerprints = Array.from({ length: maxFingerprints }, (_, number) => String(number));
     replica.erasures.memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 }, maxFingerprints);
-    const file = workspace.path('file');
-    await takeBackup({ from: addresses, secret, to: file });
+    const file = await town.takeBackup();
     await town.restore('restored', { from: file, erasures: town.backup });
     expect(town.findFiles('restored', 'returned')).not.toEqual([]);
   },
@@ -209,13 +208,13 @@ it(
   { tags: 'long' },
   async () => {
     const town = await Town.start(['a'], FAST);
-    const { addresses, backend, secret, workspace } = town;
+    const { backend, workspace } = town;
     workspace.install().write('app.mjs', 'export const { machines, groups } = globalThis.createCode();');
     vi.stubGlobal('createCode', createCode);
     onTestFinished(() => void vi.unstubAllGlobals());
     const write = (key: string, line: string) => call(backend, 'diaries', key).run('write', line);
     await write('ada', 'private');
-    await takeBackup({ from: addresses, secret, to: workspace.path('file') });
+    await town.takeBackup();
     const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
     await write('grace', 'kept');
     await town.admin.erase({ machine: 'diaries', key: 'ada' });

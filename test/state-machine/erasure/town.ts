@@ -14,6 +14,7 @@ import {
   restoreBackup,
   type RestoreOptions,
   startNode,
+  takeBackup,
 } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
@@ -68,7 +69,7 @@ export class Town {
 
   static async start(
     ids: readonly string[],
-    options: Pick<NodeOptions, 'backup' | 'settings'> = {},
+    options: Partial<Pick<NodeOptions, 'backup' | 'machines' | 'settings'>> = {},
   ): Promise<Town> {
     const town = new Town();
     const peers = await freePeers(ids);
@@ -181,6 +182,14 @@ export class Town {
       const { histories } = await (await openSource(this.backup)).readHistories(group);
       return histories.some(({ chains }) => chains.at(-1)!.end.index >= index);
     });
+  }
+
+  /** Returns the path. Waits for `far`, because a backup fails while a group is founded but does not run yet. */
+  async takeBackup(): Promise<string> {
+    await call(this.backend.group('far'), 'diaries', 'any').read('read');
+    const to = this.workspace.path('file');
+    await takeBackup({ from: this.addresses, secret: this.secret, to });
+    return to;
   }
 
   /** Restores into the folder `id`. */

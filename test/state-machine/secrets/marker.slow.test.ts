@@ -167,7 +167,9 @@ async function useCommandLine({ client, decoraft }: World): Promise<void> {
 
 async function exportForCustomer({ decoraft, workspace }: World): Promise<void> {
   for (const [number, subject] of ['wallets/ada', 'signups/return'].entries()) {
-    await decoraft(`erase ${subject} --export ${number}.jsonl`);
+    await decoraft(`erase ${subject} --export masked-${number}.jsonl`);
+    expectMasked(readFileSync(workspace.path(`masked-${number}.jsonl`), 'utf8'), '"[secret]"');
+    await decoraft(`erase ${subject} --export ${number}.jsonl --reveal-secrets`);
     const exported = readFileSync(workspace.path(`${number}.jsonl`), 'utf8');
     for (const line of exported.trim().split('\n')) expect(line).toContain(`"${CARD}"`);
     expect(exported).not.toContain('"[secret]"');

@@ -23,21 +23,25 @@ export const eraseCommand = defineClusterCommand({
       .option('--principal <id>', 'The data of this user, in all groups.')
       .option('--created', 'Also the entities that only this user has filled, even if others read them.')
       .option('--export <file>', 'First write the data to a new file, as one JSON object per line.')
+      .option('--reveal-secrets', 'Export the texts of secrets instead of masks.')
       .option('--force', 'Erase the data. This cannot be undone.'),
   nextSteps: { NotFound: 'Check the name and --group.', InvalidArgument: 'Try `decoraft erase --help`.' },
   async run(invocation) {
     const { group, options, terminal } = invocation;
     const subject = parseSubject(invocation);
+    const file = options['export'];
+    const revealsSecrets = options['revealSecrets'] === true;
+    if (revealsSecrets && file === undefined) throw new UsageError('--reveal-secrets needs --export FILE');
     await useAdmin(invocation, group, async (admin) => {
-      const file = options['export'];
       if (typeof file === 'string')
-        await writeExport(resolveArgument(terminal.cwd, file), admin.exportData(subject));
+        await writeExport(resolveArgument(terminal.cwd, file), admin.exportData(subject, { revealsSecrets }));
       if (options['force']) {
         const report = await admin.erase(subject);
         invocation.report(report, [
           ...describeData('Erased', report),
           '',
-          ...describeErasure(report),
+          ...(isEmpty(report) ? [] : describeCopies(report)),
+          `The leader has logged this erasure with the fingerprint ${report.fingerprint}.`,
           ...describeFailedCleanups(report.failedCleanups),
         ]);
       } else {
@@ -82,12 +86,17 @@ async function writeExport(path: string, items: AsyncIterable<ExportedData>): Pr
   }
 }
 
+function isEmpty({ entities, events, idempotencyKeys, messages, sessions }: DataReport): boolean {
+  return entities.length + events + idempotencyKeys + messages + sessions === 0;
+}
+
 function describeData(verb: string, report: DataReport): readonly string[] {
   const { entities, events, idempotencyKeys, messages, sessions, shared, sharedMessages, unknown } = report;
   const sharedTitle = 'These entities stay, because the user does not own them. They may hold its data:';
-  const count = entities.length + events + idempotencyKeys + messages + sessions;
   return [
-    count === 0 ? `${verb} nothing. If you expected data, check the spelling of the ID or key.` : `${verb}:`,
+    isEmpty(report)
+      ? `${verb} nothing. If you expected data, check the spelling of the ID or key.`
+      : `${verb}:`,
     `  entities and runs, with their tables, index entries and timers: ${formatNumber(entities.length)}`,
     ...entities.map((location) => `    ${formatLocation(location)}`),
     `  messages and dead letters: ${formatNumber(messages)}`,
@@ -116,17 +125,12 @@ export function describeFailedCleanups(failures: ErasureReport['failedCleanups']
 
 const formatLocation = ({ group, key, machine }: DataLocation): string => qualify(group, `${machine}/${key}`);
 
-function describeErasure({
-  fingerprint,
-  goneFromBackupMs,
-  goneFromNodesMs,
-}: ErasureReport): readonly string[] {
+function describeCopies({ goneFromBackupMs, goneFromNodesMs }: ErasureReport): readonly string[] {
   return [
     `The disks of the nodes ${describeEnd(goneFromNodesMs)}.`,
     goneFromBackupMs === undefined
       ? 'No continuous backup records this erasure. Repeat it after a restore from an older backup.'
       : `The files of the continuous backup ${describeEnd(goneFromBackupMs)}. A restore erases the data again.`,
-    `The leader has logged this erasure with the fingerprint ${fingerprint}.`,
   ];
 }
 

@@ -7,6 +7,13 @@ const TIMERS = 'test/state-machine/erasure/shared-timers.slow.test.ts';
 
 export const ERASURES: readonly Mutation[] = [
   {
+    name: 'erasure: an export reveals the secrets in a cycle',
+    test: 'test/state-machine/erasure/reports.slow.test.ts',
+    file: `${SOURCES}/state-machine/features/erasure/export.ts`,
+    find: 'revealsSecrets ? state',
+    replace: 'true ? state',
+  },
+  {
     name: 'erasure: the rows of an entity stay',
     test,
     file: `${SOURCES}/state-machine/features/erasure/feature.ts`,

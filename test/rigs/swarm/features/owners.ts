@@ -29,7 +29,7 @@ export const owners: Feature = {
 
     async function erase(context: WorkloadContext, stage: Stage, user: string): Promise<void> {
       const eraser = openEraser(context, stage, user);
-      for await (const item of eraser.export()) {
+      for await (const item of eraser.export({ revealsSecrets: true })) {
         const text = JSON.stringify(item);
         check(!text.includes('friend'), 'exports-spare-others', `the export of ${user} has ${text}`);
       }

@@ -5,6 +5,7 @@ export * from './claim.operations.js';
 export * from './club.operations.js';
 export * from './diary.operations.js';
 export * from './errand.operations.js';
+export * from './household.operations.js';
 export * from './patron.operations.js';
 export * from './person.operations.js';
 export * from './private-bill.operations.js';

@@ -374,11 +374,15 @@ export class ClusterAdmin {
 
   /**
    * Yields the entities, runs, rows and messages of {@link findData}, each as it is when it is read.
+   * Each `Secret` appears as `[secret]`, unless you pass `revealsSecrets`.
    *
    * @throws DecoraftError Like {@link findData}; `Moved` if a split overtakes the export, which must start again.
    */
-  async *exportData(subject: DataSubject): AsyncGenerator<ExportedData> {
-    yield* (await this.#openEraser(subject)).export();
+  async *exportData(
+    subject: DataSubject,
+    options: { readonly revealsSecrets?: boolean } = {},
+  ): AsyncGenerator<ExportedData> {
+    yield* (await this.#openEraser(subject)).export({ revealsSecrets: options.revealsSecrets === true });
   }
 
   /**

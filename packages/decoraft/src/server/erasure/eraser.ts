@@ -14,6 +14,7 @@ import {
   MAX_ERASED_ENTITIES,
 } from '../../protocol/index.js';
 import {
+  type ExportOptions,
   type FailedCleanup,
   type Finding,
   getErasureFingerprint,
@@ -81,13 +82,13 @@ export class Eraser {
     return this.#report(await this.#searchAll());
   }
 
-  async *export(): AsyncGenerator<ExportedData> {
+  async *export(options: ExportOptions): AsyncGenerator<ExportedData> {
     for (const { exportedLetters, findings, group } of await this.#searchAll()) {
       for (const finding of findings.values())
-        if (finding.relation === 'owned') yield* this.#exportEntity(finding.part, finding);
+        if (finding.relation === 'owned') yield* this.#exportEntity(finding.part, finding, options);
       for (const [part, ids] of exportedLetters) {
         for (const id of ids) {
-          const json = await this.#call(part, 'exportLetter', id);
+          const json = await this.#call(part, 'exportLetter', { ...options, id });
           if (json) yield { kind: 'message', group, data: JSON.parse(json) };
         }
       }
@@ -230,15 +231,15 @@ export class Eraser {
     return [...this.#principals.map((id) => ({ principals: [id], entities: [] })), ...ofEntities];
   }
 
-  async *#exportEntity(part: string, finding: Finding): AsyncGenerator<ExportedData> {
-    const entity = await this.#call(part, 'exportEntity', finding);
+  async *#exportEntity(part: string, finding: Finding, options: ExportOptions): AsyncGenerator<ExportedData> {
+    const entity = await this.#call(part, 'exportEntity', { ...finding, ...options });
     if (!entity) return;
     const location = toLocation(getRootGroup(part), finding);
     yield { kind: 'entity', ...location, data: JSON.parse(entity.json) };
     for (const table of entity.tables) {
       let after: string | undefined;
       do {
-        const page = await this.#call(part, 'exportRows', { ...finding, table, after });
+        const page = await this.#call(part, 'exportRows', { ...finding, ...options, table, after });
         for (const data of JSON.parse(page.json) as unknown[])
           yield { kind: 'row', ...location, table, data };
         after = page.next;
@@ -385,6 +386,7 @@ export class Eraser {
     if ('principal' in this.#subject)
       lines.push(
         'Entities and runs that a backend has created for the user without declaring the owner. Erase those by their keys.',
+        'Shared entities that the user has changed without making them larger, such as a balance. The list may lack those.',
       );
     return [...lines, ...ALWAYS_UNKNOWN];
   }

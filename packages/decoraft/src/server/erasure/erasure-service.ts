@@ -19,6 +19,7 @@ import {
   createMatcher,
   exportEntity,
   exportLetter,
+  type ExportOptions,
   exportRows,
   findTraces,
   getErasureFingerprint,
@@ -116,10 +117,11 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
       return scanEntities(replica, matcher, after, search.principals.length === 0);
     },
     findTraces: (request: Search) => findTraces(replica, createMatcher(request), request.entities),
-    exportEntity: (address: EntityAddress) => exportEntity(replica, address),
-    exportRows: (request: EntityAddress & { readonly table: string; readonly after: string | undefined }) =>
-      exportRows(replica, request, request.table, request.after),
-    exportLetter: (id: number) => exportLetter(replica, id),
+    exportEntity: (request: EntityAddress & ExportOptions) => exportEntity(replica, request),
+    exportRows: (
+      request: EntityAddress & ExportOptions & { readonly table: string; readonly after: string | undefined },
+    ) => exportRows(replica, request, request.table, request.after),
+    exportLetter: (request: ExportOptions & { readonly id: number }) => exportLetter(replica, request),
     erase: (request: EraseRequest) => erase(options, node, context, request),
   };
 }

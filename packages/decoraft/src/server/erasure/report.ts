@@ -37,7 +37,7 @@ export interface DataReport {
   readonly sessions: number;
   /** The keys of the principal, plus the results that its entities have returned. Counted in each part. */
   readonly idempotencyKeys: number;
-  /** Entities and runs that the principal has written or caused, but does not own. Neither exported nor erased. */
+  /** Entities and runs that the principal has created, enlarged or caused, but does not own. Neither exported nor erased. */
   readonly shared: readonly DataLocation[];
   /** One sentence for each place that may have further data, which an erasure cannot recognise or reach. */
   readonly unknown: readonly string[];
@@ -55,7 +55,7 @@ export interface ErasureReport extends DataReport {
   readonly goneFromBackupMs: number | undefined;
 }
 
-/** One item of an export. `data` is JSON: Maps and Sets are lists, bytes are Base64, and secrets are text. */
+/** One item of an export. `data` is JSON: Maps and Sets are lists, and bytes are Base64. */
 export type ExportedData =
   | (DataLocation & { readonly kind: 'entity'; readonly data: unknown })
   | (DataLocation & { readonly kind: 'row'; readonly table: string; readonly data: unknown })

@@ -1,18 +1,21 @@
-/**
- * Reads the data that an erasure would remove, as JSON. Runs outside of the log. Secrets are revealed: the
- * export is for their owner, and may be the last copy.
- */
-import { keyToBytes } from '../../../base/index.js';
-import { type EntityAddress, toRevealedJson } from '../../../protocol/index.js';
+/** Reads the data that an erasure would remove, as JSON. Runs outside of the log. */
+import { isSecret, keyToBytes, maskEncodedSecrets, SECRET_MASK } from '../../../base/index.js';
+import { type EntityAddress, toJson, toRevealedJson } from '../../../protocol/index.js';
 import type { Letter } from '../../replica/messages/message.js';
 import { formatCommand } from '../../replica/messages/selection.js';
 import { decodeState } from '../../fields/decoder.js';
+import { encodeState } from '../../fields/encoder.js';
+import { copyGraph } from '../../fields/object-graph.js';
 import { decodeRecord } from '../../store/entities/record.js';
 import type { Encoded } from '../workflows/journal.js';
 import type { RunRecord } from '../workflows/run.js';
 import { type ErasableReplica, findStore, listLetters } from './search.js';
 
 const ROWS_PER_PAGE = 200;
+
+export interface ExportOptions {
+  readonly revealsSecrets: boolean;
+}
 
 export interface ExportedEntity {
   readonly json: string;
@@ -25,10 +28,12 @@ export interface RowPage {
   readonly next: string | undefined;
 }
 
+const getFormatter = (revealsSecrets: boolean) => (revealsSecrets ? toRevealedJson : toJson);
+
 /** Returns the fields as they are stored, without a migration; `undefined` if the entity does not exist. */
 export function exportEntity(
   replica: ErasableReplica,
-  { key, machine }: EntityAddress,
+  { key, machine, revealsSecrets }: EntityAddress & ExportOptions,
 ): ExportedEntity | undefined {
   const { codec, features, machines } = replica;
   features.ownership.assertHolds(machine, key);
@@ -42,12 +47,21 @@ export function exportEntity(
     dueMs,
   }));
   const { tables } = store.machine;
+  const format = getFormatter(revealsSecrets);
   try {
-    return { json: toRevealedJson({ ...describeState(replica, decodeState(state)), timers }), tables };
+    return { json: format({ ...describeState(replica, decodeState(state)), timers }), tables };
   } catch {
     // JSON cannot express a cycle.
-    return { json: toRevealedJson({ encodedFields: state, timers }), tables };
+    return { json: format({ encodedFields: revealsSecrets ? state : maskState(state), timers }), tables };
   }
+}
+
+/** `toJson` cannot recognise the secrets in an encoded state. */
+function maskState(state: Uint8Array): Uint8Array {
+  const masked = copyGraph(decodeState(state), (leaf) =>
+    isSecret(leaf) ? SECRET_MASK : maskEncodedSecrets(leaf),
+  );
+  return encodeState(masked, 'an export');
 }
 
 /** Leaves out the seed of a run, from which its idempotency keys follow. */
@@ -70,7 +84,7 @@ export function describeState({ codec }: ErasableReplica, state: unknown) {
 /** Needs no instance of the entity, which may fail to wake. Throws if the migration of a row does. */
 export function exportRows(
   replica: ErasableReplica,
-  { key, machine }: EntityAddress,
+  { key, machine, revealsSecrets }: EntityAddress & ExportOptions,
   table: string,
   after: string | undefined,
 ): RowPage {
@@ -81,18 +95,21 @@ export function exportRows(
   return calls.runLocal({ machine: active, method: `an export of ${active.name}`, key }, () => {
     const open = tables.open({ ...active, key })!;
     const { items, next } = open.get(table).page({ after, limit: ROWS_PER_PAGE });
-    return { json: toRevealedJson(items), next };
+    return { json: getFormatter(revealsSecrets)(items), next };
   });
 }
 
 /** Returns `undefined` if the letter has run in the meantime. */
-export function exportLetter(replica: ErasableReplica, id: number): string | undefined {
+export function exportLetter(
+  replica: ErasableReplica,
+  { id, revealsSecrets }: ExportOptions & { readonly id: number },
+): string | undefined {
   const letter: Letter | undefined =
     replica.messages.state.deadLetters.get(id) ?? listLetters(replica).find((other) => other.id === id);
   if (!letter) return undefined;
   const { args, key, sender, timeMs } = letter.message;
   const values = (replica.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);
-  return toRevealedJson({
+  return getFormatter(revealsSecrets)({
     command: formatCommand(replica, letter.message),
     key,
     args: values,

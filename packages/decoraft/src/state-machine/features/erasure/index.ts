@@ -22,6 +22,7 @@ export {
   exportEntity,
   type ExportedEntity,
   exportLetter,
+  type ExportOptions,
   exportRows,
   type RowPage,
 } from './export.js';
