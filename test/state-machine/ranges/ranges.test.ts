@@ -270,6 +270,16 @@ describe('a cascade', { tags: 'slow' }, () => {
     expect([drive.keys, drive.list('waiting')]).toEqual([[], []]);
   });
 
+  it('ends although its user is at the quota of messages in both parts', () => {
+    const drive = new Drive();
+    for (const child of drive.fill('a', 6))
+      for (const grandchild of drive.fill(child, 3)) drive.fill(grandchild, 2);
+    drive.split();
+    drive.call('a', 'removeTree', [], createUser('ada', { messages: 2 }));
+    drive.settle();
+    expect(drive.keys).toEqual([]);
+  });
+
   it.each([0, 2])('ends for a user above its quotas, after %i splits', (splits) => {
     const drive = new Drive();
     fillTree(drive, createUser('ada'));
