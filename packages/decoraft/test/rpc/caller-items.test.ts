@@ -419,7 +419,8 @@ describe.each(transports)('request items $name', ({ create }) => {
   });
 
   test('a thousand concurrent calls with items on one connection all end', async () => {
-    const rig = await Rig.start([sum, double], { transport: create() });
+    // With a real clock, the server of a busy host would refuse the calls that have waited for a second.
+    const rig = await Rig.start([sum, double], { transport: create(), clock: new VirtualClock() });
     const calls = Array.from({ length: 1_000 }, (_, index) =>
       index % 2 === 0
         ? rig.clientStream('sum', source(4).items).then((reply) => [...reply])
