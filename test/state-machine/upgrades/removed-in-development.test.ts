@@ -23,7 +23,7 @@ it('a node in development offers a reset first if a machine is no longer registe
   await node.close();
   await expect(start('counters')).rejects.toMatchObject({
     stack: expect.stringMatching(
-      /^.*machine sample.*start over.*\n +If you need the data: .*remove-machine.*$/,
+      /^.*machine sample.*start over.*\n +If you need the data: .*machine remove.*$/,
     ),
   });
 });
