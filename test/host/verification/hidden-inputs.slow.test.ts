@@ -104,7 +104,7 @@ describe('a payment that an older engine has refused', () => {
     await expect
       .poll(() => decoraft('status', 1))
       .toMatch(/wallet.pay in entry.*decoraft group accept \d+.*Blocked/s);
-    const [command] = /accept \d+/.exec(await decoraft('status', 1))!;
+    const [command] = /group accept \d+/.exec(await decoraft('status', 1))!;
     expect(await decoraft(command, 2)).toContain('nothing was changed');
     expect(await decoraft(`${command} --force`, 0)).toContain('continues with the state of a');
     expect(await wallet.list()).toEqual([80]);
@@ -141,7 +141,7 @@ it('states that differ without a majority fail the status, until an operator kee
   await raft.takeSnapshot();
 
   await expect.poll(() => decoraft('status', 1)).toContain('Degraded: machine wallet differs');
-  const [command] = /accept \d+/.exec(await decoraft('status', 1))!;
+  const [command] = /group accept \d+/.exec(await decoraft('status', 1))!;
   expect(await decoraft(command, 2)).toContain('--keep NODE');
   const intact = ids.find((id) => id !== raft.id)!;
   expect(await decoraft(`${command} --keep ${intact} --force`, 0)).toContain(`the state of ${intact}`);

@@ -22,7 +22,7 @@ it('backups and restores contain the rows, and replay shows their changes', asyn
   const [project, peers] = [createProject(), await freePeers(['a'])];
   vi.stubGlobal('createMachines', () => ({ chat: new Chat() }));
   onTestFinished(() => void vi.unstubAllGlobals());
-  const run = (line: string) => project.decoraft(line.replace(' ', ' --app app.mjs '));
+  const run = (line: string) => project.decoraft(line.replace(/^\w+ \w+/, '$& --app app.mjs'));
   const options = {
     id: 'a',
     peers,
