@@ -114,7 +114,7 @@ export class Verification {
   /** Must be called on every tick. Under load, the entries of clients carry the digest. */
   tick(): void {
     const { value } = this.#options.node.replica.digest;
-    if (value === this.#digestAtLastTick) void this.logDigest();
+    if (value === this.#digestAtLastTick && !this.#logging) void this.logDigest();
     this.#digestAtLastTick = value;
     this.#wake();
   }
@@ -123,7 +123,9 @@ export class Verification {
   logDigest(): Promise<unknown> | undefined {
     const { node, proposeOwn } = this.#options;
     if (node.replica.digest.value === this.#check.loggedDigest || !this.firstRun) return undefined;
-    this.#logging ??= proposeOwn({ kind: 'advance-time' })
+    // The entry in flight may have a digest from before the latest calls.
+    if (this.#logging) return this.#logging.then(() => this.#logging ?? this.logDigest());
+    this.#logging = proposeOwn({ kind: 'advance-time' })
       .catch(() => undefined)
       .finally(() => (this.#logging = undefined));
     return this.#logging;
