@@ -20,7 +20,7 @@ export class Teammate extends StateMachine {
 export class Squad extends StateMachine {
   static readonly entities = 'squads';
   static override readonly access: AccessRule<Squad> = (caller, _key, squad, { kind }) =>
-    kind !== 'cmd' && squad.members.has(caller.id);
+    kind === 'qry' && squad.members.has(caller.id);
   private members = new Set<string>();
 
   @cmd setMembers(ids: string[]): void {
