@@ -30,8 +30,8 @@ export function countOccurrences({ file, find }: Edit): number {
 }
 
 /**
- * A temporary copy of the built repository, in which one mutation at a time is applied. Only built files
- * change, so a test cannot detect a mutation by reading the sources.
+ * A temporary copy of the built repository, in which one mutation at a time is applied. Only built files and
+ * templates change, so a test cannot detect a mutation by reading the sources.
  */
 export class Mutant {
   readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-mutant-')));
@@ -47,14 +47,14 @@ export class Mutant {
     const originals = new Map<string, Buffer>();
     try {
       for (const edit of mutation.also ? [mutation, mutation.also] : [mutation]) {
-        const built = join(this.directory, edit.file.replace('/src/', '/dist/').replace(/\.ts$/, '.js'));
-        originals.set(built, readFileSync(built));
-        writeFileSync(built, breakLine(this.directory, edit));
+        const { path, text } = breakLine(this.directory, edit);
+        originals.set(path, readFileSync(path));
+        writeFileSync(path, text);
       }
       await this.#bundle();
       return await work();
     } finally {
-      for (const [built, original] of originals) writeFileSync(built, original);
+      for (const [path, original] of originals) writeFileSync(path, original);
       await this.#bundle();
     }
   }
@@ -98,14 +98,18 @@ function copyRepository(directory: string): void {
   }
 }
 
-/** Returns the JavaScript of the edited file. */
-function breakLine(directory: string, { file, find, replace }: Edit): string {
+/** Returns the file that runs the edited line, and its new text. */
+function breakLine(directory: string, { file, find, replace }: Edit): { path: string; text: string } {
   const pieces = readFileSync(join(directory, file), 'utf8').split(find);
   if (pieces.length !== 2)
     throw new Error(
       `${JSON.stringify(find)} occurs ${pieces.length - 1} times in ${file}; update the mutation`,
     );
-  return transpile(pieces.join(replace), file);
+  const source = pieces.join(replace);
+  // A template has no built file: each new project compiles its own copy.
+  if (file.startsWith('packages/cli/templates')) return { path: join(directory, file), text: source };
+  const built = file.replace('/src/', '/dist/').replace(/\.ts$/, '.js');
+  return { path: join(directory, built), text: transpile(source, file) };
 }
 
 function transpile(source: string, fileName: string): string {
