@@ -78,7 +78,11 @@ await withNodes({ node: '../test/rigs/drills/overload-node' }, async (addresses)
   const purchases = PurchaseClient.entities(light, 'purchases');
   await callEach(0, PAGE_ROWS, 100, (at) => purchases.get(`purchase-${at}`).set('paid', at));
   for (const kind of kinds) {
-    const clients = await Promise.all(Array.from({ length: CONNECTIONS }, () => connect(addresses)));
+    // A client draws one of its addresses for its live queries. By chance, so few clients would leave a node idle.
+    const getAddresses = (at: number) => (kind === 'live' ? [addresses[at % addresses.length]!] : addresses);
+    const clients = await Promise.all(
+      Array.from({ length: CONNECTIONS }, (_, at) => connect(getAddresses(at))),
+    );
     let count = 0;
     const call = (): Promise<unknown> => {
       count += 1;
