@@ -106,7 +106,8 @@ async function failOver(addresses: readonly string[], scenario: (typeof SCENARIO
   };
   const clients: Cluster[] = [];
   const addClient = async (): Promise<void> => {
-    const token = credentials.secret && (await createToken({ secret, id: randomUUID() }));
+    const token =
+      credentials.secret && (await createToken({ secret, id: randomUUID(), roles: ['decoraft:backend'] }));
     const client = await open([leader], { token, transport });
     await Promise.all([client.info(), getUsers(client).set('before', VALUE)]);
     clients.push(client);
