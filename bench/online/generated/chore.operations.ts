@@ -32,7 +32,7 @@ export const Chore: typeof Source = defineOperations(Source, TABLE, {
     'teammates',
   ],
   sources: {
-    '../chores.machine.ts': '66bee0ff',
+    '../chores.machine.ts': '1b93f268',
   },
 });
 export type Chore = Source;

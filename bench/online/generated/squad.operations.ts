@@ -11,13 +11,13 @@ export const Squad: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6d5ac8bc5e99',
+    id: '0ced55d3ae10',
     release: 1,
     fingerprint: {
-      access: 'fdb7590b0bf3',
+      access: 'e281d1e6a23f',
       'command setMembers': '2cfa5d8c26b9',
       'field members': '1820c4e8f66d',
-      hooks: '580bd35f0f6d',
+      hooks: 'abf249ce5e62',
       'reads Chore.bySquad': 'true',
       'reads Chore.read': 'true',
     },
@@ -26,7 +26,7 @@ export const Squad: typeof Source = defineOperations(Source, TABLE, {
     'chores',
   ],
   sources: {
-    '../chores.machine.ts': '66bee0ff',
+    '../chores.machine.ts': '1b93f268',
   },
 });
 export type Squad = Source;

@@ -21,7 +21,7 @@ export const Teammate: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chores.machine.ts': '66bee0ff',
+    '../chores.machine.ts': '1b93f268',
   },
 });
 export type Teammate = Source;
