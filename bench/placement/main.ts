@@ -1,6 +1,6 @@
 /**
  * Measures placement with real processes: `npm run bench -- placement [PART…]`. See `PARTS`.
- * Each part takes one to three minutes.
+ * Each part takes one to three minutes, except `thousand`, which takes about eight.
  */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -27,7 +27,7 @@ interface Measures {
   readonly terms: number;
 }
 
-const LIMIT_MS = 120_000;
+const LIMIT_MS = 600_000;
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 const mean = (values: readonly number[]): number => sum(values) / values.length;
 const list = (values: readonly number[]): string => values.map(Math.round).join('/');
