@@ -90,6 +90,7 @@ export const FOCUS = {
   heartbeats: 'members kill transfer=8 nodes=3 clients=3 faultEveryMs=500',
   migrations: 'versions newField=0 kill restartShare=0.4 upgradeAtMs=1500 nodes=3 clients=3 durationMs=4000',
   liveJoins: 'live-joins nodes=3 clients=3 thinkMs=40 durationMs=2000 transfer snapshot',
+  logins: 'logins nodes=1 clients=3 thinkMs=40 durationMs=2000',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

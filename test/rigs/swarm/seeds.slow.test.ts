@@ -116,6 +116,12 @@ test.each(seeds(1))('transactions are whole, and names stay unique: seed %i', (s
   expectNoViolation(seed, 'transactions unique-keys durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
 );
 
+test.each(seeds(1))(
+  'sign-ups and deletions keep users and accounts together: seed %i',
+  { tags: 'long' },
+  (seed) => expectNoViolation(seed, 'logins durationMs=2000 snapshotEntries=20', 'kill transfer snapshot'),
+);
+
 test.each(seeds(1))('each live join equals a plain query of its user: seed %i', (seed) =>
   expectNoViolation(seed, 'live-joins durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
 );

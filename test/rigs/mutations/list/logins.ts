@@ -48,6 +48,7 @@ export const LOGINS: readonly Mutation[] = [
   },
   {
     name: 'login: two records share a unique value',
+    focus: 'logins',
     test: 'test/login/adapter.slow.test.ts',
     file: `${SOURCES}/store/auth-store.machine.ts`,
     find: 'checkUnique(model, before, after);',
@@ -69,6 +70,7 @@ export const LOGINS: readonly Mutation[] = [
   },
   {
     name: 'login: a deletion does not cascade',
+    focus: 'logins',
     test: 'test/login/adapter.slow.test.ts',
     file: `${SOURCES}/store/auth-record.machine.ts`,
     find: "this.hasChildren('cascade')",

@@ -24,6 +24,7 @@ import { linkedRollbacks } from './linked-rollbacks.js';
 import { liveJoins } from './live-joins.js';
 import { liveQueries } from './live-queries.js';
 import { locks } from './locks.js';
+import { logins } from './logins.js';
 import { maps } from './maps.js';
 import { members } from './members.js';
 import { messages } from './messages.js';
@@ -82,6 +83,7 @@ export const FEATURES: readonly Feature[] = [
   indexes,
   transactions,
   uniqueKeys,
+  logins,
   partitions,
   workflows,
   sagas,
