@@ -24,6 +24,7 @@ export function startTunedNode(options: TunedNodeOptions): Promise<DecoraftNode>
       storage: (sizes) => durableStorage(dataDir, { ...sizes, logger }),
       replicas: durableReplicaStore(getPlacedDirectory(dataDir), { isNested: true, logger }),
       soon: afterEventLoopTurn,
+      variables: {},
     },
   );
 }

@@ -116,6 +116,7 @@ export class VirtualCluster {
       soon: afterEventLoopTurn,
       dialer: dialer?.(id, network) ?? network,
       listener: network,
+      variables: {},
       ...(openSandbox && { openSandbox: () => openSandbox(id) }),
       resolveHost: async () => [...(resolveHost?.(id) ?? [])],
     };
@@ -125,10 +126,15 @@ export class VirtualCluster {
 
   async #startHandMade(id: string, node: NodeDescription, ports: NodePorts): Promise<void> {
     const { handMadeGroups = [], machine = () => new Counter() } = this.#options;
+    const { clock, openSandbox, random, resolveHost, soon } = ports;
     const groups = handMadeGroups.map(
       (group) =>
         new RaftService({
-          ...ports,
+          clock,
+          random,
+          soon,
+          resolveHost,
+          openSandbox,
           server: this.assembled(id).server,
           id: node.id,
           advertise: node.advertise,
@@ -138,7 +144,11 @@ export class VirtualCluster {
           transport: ports.dialer!,
         }),
     );
-    for (const raft of groups) raft.register('counter', machine());
+    for (const raft of groups) {
+      raft.register('counter', machine());
+      // Like a placed group, it fails on its own.
+      raft.on('failed', () => undefined);
+    }
     this.#handMade.set(id, groups);
     await this.during(Promise.all(groups.map((raft) => raft.bootstrap(node.peers))));
   }

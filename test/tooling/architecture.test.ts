@@ -224,10 +224,11 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
-  'node:v8': ['sandbox', 'server', 'codegen'],
+  // A server derives its limit for the arguments of users from that of the heap.
+  'node:v8': ['rpc', 'sandbox', 'server', 'codegen'],
   'node:vm': ['sandbox', 'project', 'server'],
   'node:inspector': ['sandbox'],
-  'node:worker_threads': ['sandbox', 'server', 'storage', 'cli'],
+  'node:worker_threads': ['rpc', 'sandbox', 'storage', 'cli'],
   'node:events': ['storage'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],

@@ -21,6 +21,7 @@ import { NESTED_CALLS } from './list/nested-calls.js';
 import { RANGES } from './list/ranges.js';
 import { READ_ONLY } from './list/read-only.js';
 import { PARTITIONS } from './list/partitions.js';
+import { PARTS } from './list/parts.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
@@ -51,6 +52,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TABLES,
   ...ACCEPTED_WORK,
   ...USERS,
+  ...PARTS,
   ...INDEXES,
   ...NESTED_CALLS,
   ...CREATION,

@@ -36,7 +36,7 @@ export {
 } from './history.js';
 export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
 export { selectAll } from './plan-restore.js';
-export { interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
+export { assertNotReplaying, interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
 export { findTable, readHead } from './relations.js';
 export {
   countBytes,

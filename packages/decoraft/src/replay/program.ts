@@ -1,3 +1,4 @@
+import { DecoraftError } from '../base/index.js';
 import { CorrectedReplay, type CorrectedReplayOptions } from './corrected-replay.js';
 import { ClusterCopy, type CopyOptions } from './dump/cluster-copy.js';
 import { dump, type DumpOptions, type DumpResult } from './dump/dump.js';
@@ -47,4 +48,18 @@ export function offerProgram(node: NodeMachines): boolean {
   const receive = globals[RECEIVER];
   receive?.(toProgram(node));
   return receive !== undefined;
+}
+
+/**
+ * Keeps a program that assembles its node by hand from starting it on the real data, while the command line
+ * only loads its machines.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function assertNotReplaying(): void {
+  if (!globals[RECEIVER]) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    'this program would start a RaftService; pass a module with --app that only exports `machines` and `groups`',
+  );
 }

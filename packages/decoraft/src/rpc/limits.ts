@@ -58,7 +58,7 @@ export interface RpcLimits extends ConnectionLimits {
    */
   readonly maxServerBufferedBytes: number;
   /**
-   * Heap for the decoded arguments and the HTTP bodies of all users. A node sets it to an eighth of its heap.
+   * Heap for the decoded arguments and the HTTP bodies of all users. By default an eighth of the heap.
    */
   readonly maxUserHeapBytes: number;
   /** Time limit of the WebSocket handshake, and of the hello exchange after it. */

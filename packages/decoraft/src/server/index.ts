@@ -5,15 +5,16 @@
  * those after it:
  *
  * - `node/`: `start-node.ts` starts a node in this process; `assemble-node.ts` does the same with any clock,
- *   disk and network, as the simulator needs. `options.ts` defines their options.
+ *   disk and network, as the simulator needs. `options.ts` defines their options. A check or default
+ *   that protects a node does not belong here, but in `RpcServer` or `RaftService`.
  * - `admin/`: `cluster-admin.ts` inspects and changes a running group from outside. `maintenance.ts` inspects
  *   data directories and survives the loss of a majority.
  * - `monitoring/`: probes and metrics, from `monitor.ts`.
  * - `placement/`: runs all groups of a node but `main`, from `node-placement.ts`. `declarations.ts` reads the
  *   option `groups`, and `replicas.ts` starts and deletes the replicas that the cluster assigns.
  * - `group/`: `raft-service.ts` is the public API of one group. `assemble-group.ts` builds it,
- *   `group-lifecycle.ts` starts and stops it, and `group-status.ts` reports on it. `cluster-bootstrap.ts`
- *   decides whether it creates or joins a cluster. `node-groups.ts` holds the groups of a node, and
+ *   `group-lifecycle.ts` starts and stops it, and `group-status.ts` reports on it. `start-checks.ts`
+ *   checks its machines first, and `cluster-bootstrap.ts` decides whether it creates or joins a cluster. `node-groups.ts` holds the groups of a node, and
  *   `server-links.ts` shares connections, ticks and heartbeats between them.
  * - `backup/`: `continuous-backup.ts` uploads a group to an archive while this node leads. `backup.ts` serves
  *   snapshots, and `take-backup.ts` stores them.
@@ -83,6 +84,7 @@ export {
   type ServerInterceptor,
   type ServerRequest,
   type ServerResponse,
+  stderrLogger,
   type TokenInfo,
   type TokenOptions,
 } from '../rpc/server/index.js';
@@ -149,6 +151,5 @@ export { RaftService } from './group/raft-service.js';
 export { offerDrafts } from './node/drafts.js';
 export type { CurrentDrafts } from '../project/index.js';
 export { startNode } from './node/start-node.js';
-export { stderrLogger } from './group/stderr-logger.js';
 export type { HttpHandlers } from '../http/index.js';
 export type { MessageError, MessageList, MessageRecord, MessageSelection } from '../protocol/index.js';

@@ -35,7 +35,7 @@ import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
 export interface DurableStorageOptions {
-  /** Logs records that recovery discarded (`warn`) and failures (`error`). Silent by default. */
+  /** Logs records that recovery discarded (`warn`) and failures (`error`). By default that of the group. */
   readonly logger?: Logger;
   /**
    * Size of a segment file in bytes; at least 4,096, 16 MiB by default. The disk needs space for one more
@@ -95,7 +95,7 @@ export function durableStorage(directory: string, options: DurableStorageOptions
       `segmentBytes must be an integer of at least ${MIN_SEGMENT_BYTES}, got ${segmentBytes}`,
     );
   }
-  const location: StorageLocation = {
+  const location: Omit<StorageLocation, 'logger'> = {
     directory,
     segmentBytes,
     startsSmall: options.startsSmall ?? false,
@@ -103,14 +103,14 @@ export function durableStorage(directory: string, options: DurableStorageOptions
     cacheBytes: validateCacheBytes(options.cacheBytes),
     keptSnapshots: validateKeptSnapshots(options.keptSnapshots),
     disk: options.disk ?? nodeDisk,
-    logger: options.logger ?? noopLogger,
     clock: options.clock ?? systemClock,
     random: options.random ?? systemRandom,
   };
   return {
     async open(owner) {
       try {
-        return await openDirectory(location, owner);
+        const logger = options.logger ?? owner.logger ?? noopLogger;
+        return await openDirectory({ ...location, logger }, owner);
       } catch (error) {
         throw toStorageError(error, `could not open ${directory}`);
       }
@@ -166,7 +166,7 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
     // The log and the rows each report when they run out of space, and when they have it again.
     let fullCount = 0;
     const onDiskFull = (isFull: boolean): void => options.onDiskFull?.((fullCount += isFull ? 1 : -1) > 0);
-    const rows = new RowDirectory({ ...location, ...options, isNative, onDiskFull });
+    const rows = new RowDirectory({ ...location, ...options, logger, isNative, onDiskFull });
     const snapshots = new SnapshotFiles(found, { ...location, rows });
     await snapshots.recoverRows();
     const state = await repairLog(recovered, { ...location, salt });

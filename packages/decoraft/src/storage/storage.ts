@@ -1,4 +1,4 @@
-import type { CreateRowDatabase, DecoraftError, DurationHistogram } from '../base/index.js';
+import type { CreateRowDatabase, DecoraftError, DurationHistogram, Logger } from '../base/index.js';
 import type { LogStore, NodeId } from '../raft/index.js';
 import type { LogHistory } from './log-history.js';
 
@@ -16,6 +16,8 @@ export interface OpenOptions {
   readonly onDamage?: (error: DecoraftError) => void;
   /** Opens the log also if a snapshot that it needs is damaged or missing. `readSnapshot` then rejects. */
   readonly canRepair?: boolean;
+  /** The logger of the node, for a storage that has none of its own. */
+  readonly logger?: Logger;
 }
 
 /** Persistent storage of a node: a directory on disk, or memory for tests. */

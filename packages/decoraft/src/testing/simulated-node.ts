@@ -391,6 +391,7 @@ export class SimulatedNode {
           soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),
+          variables: {},
         },
         (groups) => (life.groups = groups),
       );

@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, type Clock, DecoraftError, type Principal } from '../base/index.js';
+import { afterEventLoopTurn, type Clock, DecoraftError, noopLogger, type Principal } from '../base/index.js';
 import type { Proposal } from '../protocol/index.js';
 import type { Service } from '../rpc/index.js';
 import { RpcServer } from '../rpc/server/index.js';
@@ -33,7 +33,7 @@ export class TestServices {
       },
     };
     // It never listens.
-    const server = new RpcServer({ address: '127.0.0.1:0', clock });
+    const server = new RpcServer({ address: '127.0.0.1:0', clock, logger: noopLogger, variables: {} });
     for (const [name, service] of Object.entries(services)) server.register(name, service);
     this.caller = new ServiceCaller({
       workflows,

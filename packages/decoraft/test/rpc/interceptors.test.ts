@@ -147,7 +147,7 @@ describe('a server interceptor', () => {
   ])('%s instead of a list of interceptors is rejected with the name of the option', (_, interceptors) => {
     const create = (): RpcServer =>
       new RpcServer({ address: '127.0.0.1:0', interceptors: interceptors as never });
-    expect(create).toThrow(/^InvalidArgument: interceptors /);
+    expect(create).toThrow(/^InvalidArgument: RpcServer: interceptors\b/);
   });
 });
 

@@ -29,16 +29,19 @@ import { MemberRegistryClient } from '../registry/generated/member-registry.clie
 import '../registry/generated/operations.js';
 import { MemberRegistry } from '../registry/member-registry.machine.js';
 
-/** Options of {@link Membership.attach}; all have defaults. */
+/** Options of {@link Membership.attach}; by default those of the group. */
 export interface MembershipOptions {
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger?: Logger;
-  /** Opens connections to all nodes, including this one. Default: WebSockets. */
+  /** Opens connections to all nodes, including this one. */
   readonly transport?: Dialer | undefined;
   /** @internal */
   readonly relay?: RelayHeartbeat | undefined;
 }
+
+/** A group, with the clock, logger and network that it uses itself. */
+type HostingRaft = MembershipRaft & { readonly ports?: MembershipOptions };
 
 /**
  * Limits retries of a report while this node stays the leader. Long, because the outcome is unknown until it
@@ -65,8 +68,9 @@ export class Membership {
   /** Client of this group, through this node's own server: proposals are ordinary commands. */
   #cluster: Promise<Cluster> | undefined;
 
-  private constructor(server: MembershipServer, raft: MembershipRaft, options: MembershipOptions) {
-    const { clock = systemClock, random = systemRandom, logger = noopLogger, transport } = options;
+  private constructor(server: MembershipServer, raft: HostingRaft, options: MembershipOptions) {
+    const ports = { ...raft.ports, ...options };
+    const { clock = systemClock, random = systemRandom, logger = noopLogger, transport } = ports;
     this.#options = { clock, random, logger, transport: server.dialAsNode(raft.id, transport) };
     this.#server = server;
     this.#raft = raft;
@@ -98,7 +102,7 @@ export class Membership {
    * @throws DecoraftError `InvalidArgument` if the group was started or already has a machine named
    *   `membership`.
    */
-  static attach(server: MembershipServer, raft: MembershipRaft, options: MembershipOptions = {}): Membership {
+  static attach(server: MembershipServer, raft: HostingRaft, options: MembershipOptions = {}): Membership {
     return new Membership(server, raft, options);
   }
 

@@ -58,7 +58,10 @@ export type Authenticate = (
 
 /** Encryption, authentication and permissions of a server. */
 export interface SecurityOptions extends AccessRules {
-  /** Enables mutual TLS 1.3 between all holders of the secret, and accepts the tokens that it has signed. */
+  /**
+   * Enables mutual TLS 1.3 between all holders of the secret, and accepts the tokens that it has signed.
+   * Default: `DECORAFT_SECRET`, unless `tls.ca` is set.
+   */
   readonly secret?: ClusterSecret | undefined;
   /**
    * With `secret`: a public `cert` and `key` for browsers. With `ca`: own certificates in place of a secret.

@@ -10,7 +10,7 @@ import {
 } from '../../base/index.js';
 import { type Dialer, isLoopback, parseAddress } from '../connection.js';
 import type { RpcLimits } from '../limits.js';
-import type { RpcServerOptions } from '../server/rpc-server.js';
+import type { RpcServerOptions } from '../server/options.js';
 import { logRefusal } from './access.js';
 import { Authenticator, checkSecurityOptions, hasAuthentication } from './authenticator.js';
 import { deriveKeys, parseSecrets } from './keys.js';

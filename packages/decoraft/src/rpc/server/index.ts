@@ -3,7 +3,7 @@
  *
  * For Node only. Reading order:
  *
- * 1. `rpc-server.ts`: listens, accepts connections, shuts down.
+ * 1. `rpc-server.ts`: listens, accepts connections, shuts down. `options.ts` has its defaults and checks.
  * 2. `connection.ts`: hello, frames, backpressure and keep-alive of one connection.
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  *    On a busy server, requests wait in `waiting-requests.ts` for their turn in `../work-scheduler.ts`.
@@ -20,7 +20,9 @@
  * dispatcher.
  */
 export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
-export { type HandlerWrapper, RpcServer, type RpcServerOptions } from './rpc-server.js';
+export { getHeapLimitBytes, type RpcServerOptions, SERVER_TYPES, type Variables } from './options.js';
+export { type HandlerWrapper, RpcServer } from './rpc-server.js';
+export { stderrLogger } from './stderr-logger.js';
 export type {
   MethodDescription,
   ServerHandler,
@@ -31,12 +33,7 @@ export type {
   ServiceLimits,
   ServiceOptions,
 } from './service-registry.js';
-export {
-  type Authenticate,
-  type Credentials,
-  hasAuthentication,
-  type SecurityOptions,
-} from '../security/authenticator.js';
+export { type Authenticate, type Credentials, type SecurityOptions } from '../security/authenticator.js';
 export type { Intake, Pass, Visitor } from '../security/gate.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';

@@ -1,13 +1,10 @@
 import {
   afterEventLoopTurn,
-  type Clock,
   createDeferred,
-  createSafeLogger,
   DecoraftError,
   type DurationHistogram,
   FairLimiter,
   type Logger,
-  noopLogger,
   type Principal,
   sleep,
   systemClock,
@@ -25,7 +22,6 @@ import type {
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import { MemoryEndpoint } from '../memory-transport.js';
-import type { SecurityOptions } from '../security/authenticator.js';
 import { Gate, type Visitor } from '../security/gate.js';
 import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
@@ -39,13 +35,8 @@ import type { ServerScope } from './dispatcher.js';
 import type { ApiHandler } from './http-exchange.js';
 import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
 import { callLocally, type LocalCall } from './local-call.js';
-import {
-  checkInterceptors,
-  type ServerInterceptor,
-  type ServiceDescription,
-  type ServiceOptions,
-  ServiceRegistry,
-} from './service-registry.js';
+import { type ResolvedServerOptions, resolveServerOptions, type RpcServerOptions } from './options.js';
+import { type ServiceDescription, type ServiceOptions, ServiceRegistry } from './service-registry.js';
 import { checkOrigins, listenLocally, webSocketListener } from './websocket-listener.js';
 
 /**
@@ -57,40 +48,6 @@ export type HandlerWrapper = <Result>(handle: () => Result) => Result;
 /** Writing to thousands of sockets in one turn would delay the heartbeats of a new leader. */
 const REPORTS_PER_TURN = 256;
 const DEFAULT_DRAIN_MS = 2_000;
-
-export interface RpcServerOptions extends SecurityOptions {
-  /** `host:port` or `[::1]:port`. Port 0 selects a free port. */
-  readonly address: string;
-  /**
-   * Accepts unencrypted connections from other machines. With `secret` or `auth`, clients still need a token.
-   */
-  readonly insecure?: boolean | undefined;
-  /**
-   * Browser origins that may connect, such as `https://app.example.org`, exactly as browsers send them:
-   * without a path, a trailing slash or the default port. None by default, not even the server's own host.
-   * Clients other than browsers send no `Origin` and are always accepted.
-   */
-  readonly origins?: readonly string[] | undefined;
-  /** Wrap the handlers of all services. The first one is the outermost. */
-  readonly interceptors?: readonly ServerInterceptor[] | undefined;
-  readonly limits?: Partial<RpcLimits> | undefined;
-  /**
-   * Whether callers in the same process connect without a socket. The same checks, limits and errors apply,
-   * and messages are copied. True by default; ignored if `listener` is set.
-   */
-  readonly shortcut?: boolean | undefined;
-  /** By default WebSockets. A custom listener is responsible for its own encryption. */
-  readonly listener?: Listener | undefined;
-  /** By default nothing is logged. */
-  readonly logger?: Logger | undefined;
-  readonly clock?: Clock | undefined;
-  /**
-   * Like `setImmediate`, which is the default.
-   *
-   * @internal
-   */
-  readonly soon?: ((callback: () => void) => void) | undefined;
-}
 
 /** Measures of a server since its start. */
 export interface ServerStatistics {
@@ -125,6 +82,7 @@ function resolveSocketLimits(given: Partial<RpcLimits> | undefined, logger: Logg
 
 /** Serves many services on one port. */
 export class RpcServer {
+  readonly #options: ResolvedServerOptions;
   readonly #listener: Listener;
   readonly #scope: ServerScope;
   readonly #security: ServerSecurity;
@@ -146,12 +104,16 @@ export class RpcServer {
   #hasClosed = false;
 
   /**
-   * @throws DecoraftError `InvalidArgument` for an invalid address, limit, origin or interceptor, and for an
-   *   address beyond loopback without `secret`, own certificates or `insecure`.
+   * Omitted options come from `DECORAFT_SECRET` and `DECORAFT_INSECURE`.
+   *
+   * @throws DecoraftError `InvalidArgument` for an unknown or invalid option. Unless `insecure` is set, also
+   *   for an address beyond loopback without `secret` or own certificates, and with `NODE_ENV=production`
+   *   for any address without authentication.
    */
-  constructor(options: RpcServerOptions) {
-    const { address, insecure = false, origins = [], clock = systemClock } = options;
-    const logger = createSafeLogger(options.logger ?? noopLogger);
+  constructor(given: RpcServerOptions) {
+    const options = resolveServerOptions(given);
+    const { address, insecure, logger, origins = [], clock = systemClock } = options;
+    this.#options = options;
     const limits = options.listener
       ? resolveLimits(options.limits)
       : resolveSocketLimits(options.limits, logger);
@@ -159,7 +121,6 @@ export class RpcServer {
     const { authenticator, refusals, tls } = this.#security;
     const { interceptors = [], shortcut = true } = options;
     checkOrigins(origins);
-    checkInterceptors(interceptors);
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
     this.#routes = new HttpRoutes(new ThrottledLogger(logger, clock));
@@ -256,6 +217,15 @@ export class RpcServer {
    */
   toPseudonym(name: string): string {
     return this.#security.toPseudonym(name);
+  }
+
+  /**
+   * For the groups and services on this server. Includes the secret.
+   *
+   * @internal
+   */
+  get options(): ResolvedServerOptions {
+    return this.#options;
   }
 
   /** @internal */

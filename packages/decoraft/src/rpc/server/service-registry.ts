@@ -399,7 +399,7 @@ function delayMethods(
 }
 
 /** Throws `InvalidArgument` unless it is an array of functions. */
-export function checkInterceptors(interceptors: unknown, owner = ''): void {
+function checkInterceptors(interceptors: unknown, owner: string): void {
   if (Array.isArray(interceptors) && interceptors.every((each) => typeof each === 'function')) return;
   throw new DecoraftError('InvalidArgument', `interceptors${owner} must be an array of functions`);
 }

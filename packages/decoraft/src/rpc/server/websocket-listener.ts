@@ -56,7 +56,6 @@ function logOrigin(logger: ThrottledLogger, fullOrigin: string, remoteAddress: s
  * match.
  */
 export function checkOrigins(origins: readonly string[]): void {
-  if (!Array.isArray(origins)) throw new DecoraftError('InvalidArgument', 'origins must be an array');
   for (const origin of origins) {
     const sent = parseOrigin(origin);
     if (sent === origin) continue;

@@ -1,7 +1,6 @@
 import {
   afterEventLoopTurn,
   createChildLogger,
-  createSafeLogger,
   emitSafely,
   type EventEmitter,
   IS_LEADER,
@@ -59,7 +58,6 @@ import { processHeap, processMemory } from './process-heap.js';
 import { createErasureMethod } from '../erasure/erasure-service.js';
 import type { RaftEvents } from './raft-events.js';
 import { GroupPeerLinks } from './server-links.js';
-import { stderrLogger } from './stderr-logger.js';
 
 const LARGE_ENTITY =
   'an entity is larger than 1 MB, so waking it delays other commands; keep data that grows in a table()';
@@ -71,6 +69,7 @@ const runningGroupsByServer = new WeakMap<object, Set<object>>();
 
 interface GroupOptions extends RaftServiceOptions {
   readonly group: string;
+  readonly logger: Logger;
   /** Emits the group's events. */
   readonly events: EventEmitter<RaftEvents>;
 }
@@ -121,6 +120,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
       return storage.open({
         nodeId: nodeId(id),
         canRepair: true,
+        logger: options.logger,
         onDiskFull: (isFull) => void (rpc.disk.isFull = isFull),
         onDamage(error) {
           // During a start, the restore reports the damage.
@@ -227,9 +227,8 @@ function getVolume({ group, placed, server }: GroupOptions): Volume {
 }
 
 function createPorts(options: GroupOptions, service: number): HostPorts & { channels: GroupPeerLinks } {
-  const { group, id: node, server, transport } = options;
+  const { group, id: node, logger, server, transport } = options;
   const { clock = systemClock, random = secureRandom, soon = afterEventLoopTurn } = options;
-  const logger = createSafeLogger(options.logger ?? stderrLogger());
   const ownLogger = createChildLogger(logger, { node, group });
   return {
     clock,

@@ -8,6 +8,7 @@ import {
   getErrorMessageWithoutCode,
   hasCode,
   isOutOfService,
+  throwUncaught,
   type Timer,
 } from '../../base/index.js';
 import {
@@ -337,8 +338,11 @@ export class GroupLifecycle implements GroupHost {
     const reason = getErrorMessage(error);
     this.ports.logger.log('error', 'the node stopped after a fatal error', { reason, err: error });
     const failure = DecoraftError.from(error);
+    // A listener that was added with `once` has already handled an earlier failure.
+    const isUnhandled = !this.#state.failure && this.#options.events.listenerCount('failed') === 0;
     this.#stop({ failure, ...(isOutOfService(error) && { refusal: failure }) });
     emitSafely(() => this.#options.events.emit('failed', error));
+    if (isUnhandled) this.ports.soon(() => throwUncaught(error));
   }
 
   get #hasStopped(): boolean {

@@ -143,10 +143,8 @@ export class NodeGroups {
       Promise.resolve(group.onReplica?.(raft)).catch((thrown: unknown) =>
         logger.log('error', 'onReplica has rejected', { group: name, reason: getErrorMessage(thrown) }),
       );
-      if (group.membership) {
-        const options = { clock, random, logger, transport: dialer, relay: placed?.relayHeartbeat };
-        this.#memberships.set(name, Membership.attach(server, raft, options));
-      }
+      if (group.membership)
+        this.#memberships.set(name, Membership.attach(server, raft, { relay: placed?.relayHeartbeat }));
     } catch (thrown) {
       void raft.close();
       throw thrown;

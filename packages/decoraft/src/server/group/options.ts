@@ -1,8 +1,16 @@
-import type { Clock, Logger, OpenSandbox, Random } from '../../base/index.js';
+import {
+  type Clock,
+  createSafeLogger,
+  is,
+  type Logger,
+  type OpenSandbox,
+  parseOptions,
+  type Random,
+} from '../../base/index.js';
 import type { HostSettings } from '../../host/index.js';
 import type { GroupLimits } from '../../protocol/index.js';
 import type { Dialer, Listener, Method } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
+import type { RpcServer, Variables } from '../../rpc/server/index.js';
 import type { DurableStorageOptions, ReplicaStore, Storage } from '../../storage/index.js';
 import type { BackupOptions } from '../backup/continuous-backup.js';
 import type { ResolveHost } from './peers.js';
@@ -29,6 +37,12 @@ export interface NodePorts {
   readonly openSandbox?: OpenSandbox;
   /** Resolves a DNS name in `peers`; the system's resolver by default. */
   readonly resolveHost?: ResolveHost;
+  /**
+   * Replaces `process.env` for the secret, the backup, the monitor token and the refusal of an open server.
+   *
+   * @internal
+   */
+  readonly variables?: Variables;
 }
 
 export type SegmentOptions = Pick<DurableStorageOptions, 'segmentBytes' | 'startsSmall'>;
@@ -68,13 +82,17 @@ export interface RaftServiceOptions {
    * leader.
    */
   readonly priority?: number;
-  /** Groups of one server share their limits if they receive the same object. */
+  /**
+   * The continuous backup; also on if `DECORAFT_BACKUP` is set. Groups of one server share their limits if
+   * they receive the same object, or none.
+   */
   readonly backup?: BackupOptions | undefined;
   /** Connects to other nodes; uses WebSockets by default. */
   readonly transport?: Dialer;
   readonly clock?: Clock;
   /** Also seeds `context.random()`, so it must be cryptographic outside of tests. The default is. */
   readonly random?: Random;
+  /** By default that of the server. Also the default of the storage and of a membership. */
   readonly logger?: Logger;
   /** See {@link NodePorts.soon}; `setImmediate` by default. */
   readonly soon?: (callback: () => void) => void;
@@ -82,4 +100,42 @@ export interface RaftServiceOptions {
   readonly openSandbox?: OpenSandbox | undefined;
   /** @internal */
   readonly placed?: PlacedReplica | undefined;
+}
+
+const RAFT_SERVICE = is.options<RaftServiceOptions>(
+  {
+    server: is.withMethod('register'),
+    storage: is.withMethod('open'),
+    id: is.checkedLater,
+    advertise: is.text,
+    resolveHost: is.callback,
+    group: is.checkedLater,
+    settings: is.object,
+    groupLimits: is.object,
+    priority: is.integer(0, 255),
+    backup: is.object,
+    transport: is.withMethod('dial'),
+    clock: is.withMethod('after'),
+    random: is.checkedLater,
+    logger: is.withMethod('log'),
+    soon: is.callback,
+    openSandbox: is.callback,
+    placed: is.object,
+  },
+  ['server', 'storage'],
+);
+
+/** One object for all groups, so that they share the limits of the backup. */
+const BACKUP_FROM_VARIABLES: BackupOptions = {};
+
+/**
+ * Completes the options of a group from its server.
+ *
+ * @throws DecoraftError `InvalidArgument` for an unknown or invalid option.
+ */
+export function resolveGroupOptions(given: RaftServiceOptions): RaftServiceOptions & { logger: Logger } {
+  parseOptions('RaftService', RAFT_SERVICE, given);
+  const { logger, variables } = given.server.options;
+  const { backup = variables['DECORAFT_BACKUP']?.trim() ? BACKUP_FROM_VARIABLES : undefined } = given;
+  return { ...given, backup, logger: given.logger ? createSafeLogger(given.logger) : logger };
 }

@@ -1,10 +1,8 @@
 import { totalmem } from 'node:os';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
-import { resourceLimits } from 'node:worker_threads';
 import type { HeapGauge } from '../../host/index.js';
-
-const MEBIBYTE = 2 ** 20;
+import { getHeapLimitBytes } from '../../rpc/server/index.js';
 
 /** Reads the old generation, where all state ends up. It only shrinks in a full garbage collection. */
 class ProcessHeap implements HeapGauge {
@@ -12,12 +10,8 @@ class ProcessHeap implements HeapGauge {
   #collectedBytes = 0;
   #collecting: Promise<void> | undefined;
 
-  /** V8 only reports a limit that includes the young generation, which may be larger than a small old one. */
   get limitBytes(): number {
-    const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-    const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
-    const mebibytes = Number(flag) || resourceLimits?.maxOldGenerationSizeMb || Infinity;
-    return Math.min(mebibytes * MEBIBYTE, getHeapStatistics().heap_size_limit);
+    return getHeapLimitBytes();
   }
 
   read(): ReturnType<HeapGauge['read']> {

@@ -52,7 +52,8 @@ export interface RaftEvents {
   removed: (reason: DecoraftError) => void;
   /**
    * The node has stopped after a fatal error: a failed disk, a damaged log, or a machine
-   * version that this build does not support.
+   * version that this build does not support. Without a listener, the error becomes an uncaught exception, so
+   * that the process exits. `startNode` listens for it, and calls `onFatal`.
    */
   failed: (error: unknown) => void;
 }

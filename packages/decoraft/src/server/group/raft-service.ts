@@ -1,4 +1,4 @@
-import { DecoraftError, type PendingWait } from '../../base/index.js';
+import { DecoraftError, type PendingWait, systemClock } from '../../base/index.js';
 import {
   createNotLeaderError,
   type Duty,
@@ -7,6 +7,7 @@ import {
   type RaftNode,
   type ReadCounts,
 } from '../../host/index.js';
+import type { MembershipOptions } from '../../membership/server/index.js';
 import {
   checkGroupLimitOptions,
   checkGroupLimits,
@@ -19,7 +20,9 @@ import {
   type GroupMember,
   type Proposal,
 } from '../../protocol/index.js';
+import { checkCompiledCode } from '../../project/index.js';
 import type { RaftStatus } from '../../raft/index.js';
+import { assertNotReplaying } from '../../replay/index.js';
 import {
   type EventName,
   type EventParameters,
@@ -42,11 +45,16 @@ import {
   type JoinOptions,
   type StartupContext,
 } from './join-cluster.js';
-import type { RaftServiceOptions } from './options.js';
+import { type RaftServiceOptions, resolveGroupOptions } from './options.js';
 import { findListedAddress, isWildcard, parsePeers, type Peers } from './peers.js';
 import { RaftEventEmitter } from './raft-events.js';
+import { StartChecks } from './start-checks.js';
 
-/** One Raft group on this server. Replicates its machines to all members of the group. */
+/**
+ * One Raft group on this server. Replicates its machines to all members of the group. Register the machines,
+ * and the services that their workflows call, before the group starts. After a fatal error, the process exits,
+ * unless you listen for `failed`.
+ */
 export class RaftService extends RaftEventEmitter {
   readonly id: string;
   readonly group: string;
@@ -56,9 +64,13 @@ export class RaftService extends RaftEventEmitter {
   readonly #assembled: AssembledGroup;
   readonly #lifecycle: GroupLifecycle;
   readonly #joiner: ClusterJoiner;
+  /** A placed group has none: its node checks all declared groups. */
+  readonly #checks: StartChecks | undefined;
 
-  constructor(options: RaftServiceOptions) {
+  /** @throws DecoraftError `InvalidArgument` for an unknown or invalid option. */
+  constructor(given: RaftServiceOptions) {
     super();
+    const options = resolveGroupOptions(given);
     const { group = DEFAULT_GROUP, id } = options;
     checkNodeName(id);
     this.id = id;
@@ -68,6 +80,13 @@ export class RaftService extends RaftEventEmitter {
     this.#lifecycle = this.#assembled.lifecycle;
     this.groupStatus = this.#assembled.status;
     this.#joiner = new ClusterJoiner({ id, service: this.#lifecycle.service, ports: this.#lifecycle.ports });
+    this.#checks = options.placed ? undefined : new StartChecks(options.server, options.logger, () => [this]);
+  }
+
+  /** @internal The defaults of `Membership.attach`. */
+  get ports(): MembershipOptions {
+    const { clock, logger, random } = this.#lifecycle.ports;
+    return { clock, logger, random, transport: this.#options.transport };
   }
 
   /**
@@ -117,7 +136,7 @@ export class RaftService extends RaftEventEmitter {
     const address = this.#getAdvertisedAddress(findListedAddress(peers, id));
     // A single node may be listed with port 0.
     if (peers.list?.length === 1) peers = parsePeers({ [id]: address });
-    await this.#lifecycle.start({ address, peers }, (log) => {
+    await this.#start({ address, peers }, (log) => {
       if (!isEmptyLog(log)) return createStartupContext(peers.list);
       const { discovery, ports } = this.#lifecycle;
       const join = (seeds: readonly string[], timeoutMs: number) =>
@@ -140,7 +159,7 @@ export class RaftService extends RaftEventEmitter {
     const address = this.#getAdvertisedAddress();
     // Seeds need not be complete, so no member counts as unlisted.
     const peers = { expect: Infinity, resolve: async () => seeds };
-    await this.#lifecycle.start({ address, peers }, (log) =>
+    await this.#start({ address, peers }, (log) =>
       isEmptyLog(log) ? this.#join({ address, log, seeds }, options) : createStartupContext(),
     );
   }
@@ -164,10 +183,26 @@ export class RaftService extends RaftEventEmitter {
 
   /** Resumes the cluster stored on disk. @throws DecoraftError `InvalidArgument` if the disk is empty. */
   async start(): Promise<void> {
-    await this.#lifecycle.start({ address: this.#getAdvertisedAddress(), peers: undefined }, (log) => {
+    await this.#start({ address: this.#getAdvertisedAddress(), peers: undefined }, (log) => {
       if (!isEmptyLog(log)) return createStartupContext();
       throw new DecoraftError('InvalidArgument', 'the disk belongs to no cluster; call bootstrap or join');
     });
+  }
+
+  /** Starts a group that is not placed, with the checks that protect its users and its data. */
+  async #start(...[location, prepare]: Parameters<GroupLifecycle['start']>): Promise<void> {
+    assertNotReplaying();
+    this.#checks?.assertSafe();
+    const { clock, logger } = this.#lifecycle.ports;
+    let noteCode: (() => void) | undefined;
+    await this.#lifecycle.start(location, (log) => {
+      // The directory of a simulated node is not on this computer's disk.
+      if (log.directory !== undefined && clock === systemClock)
+        noteCode = checkCompiledCode(log.directory, logger);
+      return prepare(log);
+    });
+    noteCode?.();
+    this.#checks?.warn();
   }
 
   /** @internal Starts a placed replica. If its disk is empty, `enter` founds or joins the group. */
@@ -464,6 +499,7 @@ export class RaftService extends RaftEventEmitter {
     } = {},
   ): Promise<void> {
     this.#joiner.close();
+    this.#checks?.close();
     await this.#lifecycle.close(options.handOver);
   }
 

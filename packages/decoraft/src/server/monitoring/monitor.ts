@@ -36,7 +36,7 @@ export interface MonitorOptions {
   readonly health?: Health | undefined;
   /** Returns further reasons to be unready. Called after the groups have been checked for lag. */
   readonly findProblems?: () => readonly string[];
-  /** See `NodeDescription.monitorToken`. */
+  /** See `NodeDescription.monitorToken`. Default: `DECORAFT_MONITOR_TOKEN`. */
   readonly token?: string | undefined;
 }
 
@@ -51,8 +51,9 @@ export interface Monitor {
 }
 
 /** Serves `/livez`, `/readyz` and `/metrics` on the port of a server. `startNode` does this by itself. */
-export function addMonitor(options: MonitorOptions): Monitor {
-  const { server } = options;
+export function addMonitor(given: MonitorOptions): Monitor {
+  const { server, token = server.options.variables['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = given;
+  const options = { ...given, token };
   const lag = new LagCheck();
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),

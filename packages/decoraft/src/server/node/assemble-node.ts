@@ -1,11 +1,11 @@
-import { type Clock, createDeferred, createInstances, DecoraftError, MAX_INT32 } from '../../base/index.js';
+import { type Clock, createDeferred, createInstances, DecoraftError } from '../../base/index.js';
 import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
 import { Dashboards } from '../../dashboard/server.js';
 import type { HttpHandlers } from '../../http/index.js';
 import type { PlacementOverview } from '../../placement/index.js';
 import { API_PATH, DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import { type Service, toUrgentService } from '../../rpc/index.js';
-import { hasAuthentication, RpcServer } from '../../rpc/server/index.js';
+import { RpcServer } from '../../rpc/server/index.js';
 import {
   Health,
   HEALTH_SERVICE,
@@ -17,14 +17,11 @@ import {
 import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
-import { processHeap } from '../group/process-heap.js';
 import type { RaftService } from '../group/raft-service.js';
+import { StartChecks } from '../group/start-checks.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
-import { checkEarlierServiceCalls } from '../workflows/check-services.js';
-import { checkReceivers } from './check-receivers.js';
-import { checkLinkedRoles, checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
 
@@ -204,6 +201,8 @@ export async function assembleNode(
     placing && new NodePlacement({ placement: placing, declarations, main: raft, groups, server, ports });
   const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isInTransit(group));
   const listServed = (): readonly ServedGroup[] => [raft, ...(placement?.listServed() ?? [])];
+  // A placed group does not check itself, because its errors must stop the start of every node.
+  const checks = new StartChecks(server, ports.logger, () => placement?.listServed() ?? []);
   const usePlacement = (): NodePlacement => {
     if (placement) return placement;
     throw new DecoraftError(
@@ -227,7 +226,7 @@ export async function assembleNode(
     listServed,
     placement,
     origins: node.origins ?? [],
-    insecure: node.insecure,
+    insecure: server.options.insecure,
   });
   if (node.http) server.serveApi(API_PATH, http.handle);
   const close = async (): Promise<void> => {
@@ -237,9 +236,7 @@ export async function assembleNode(
     await server.close({ drainMs: DRAIN_MS });
   };
   try {
-    checkOpenEntities(node, listServed());
-    checkLinkedRoles(node, listServed());
-    checkEarlierServiceCalls(listServed(), server);
+    checks.assertSafe();
     await server.listen();
     await startOrJoin(raft, node);
     await placement?.start();
@@ -248,14 +245,7 @@ export async function assembleNode(
     await close();
     throw DecoraftError.from(thrown);
   }
-  for (const warning of checkRoles(Object.keys(node.roles ?? {}), server, [
-    ...groups.all.values(),
-    ...listServed(),
-  ]))
-    ports.logger.log('warn', warning);
-  if (hasAuthentication(node))
-    for (const warning of checkSharedMachines(node, listServed())) ports.logger.log('warn', warning);
-  for (const warning of new Set(checkReceivers(listServed()))) ports.logger.log('warn', warning);
+  checks.warn();
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {
@@ -281,7 +271,8 @@ async function startOrJoin(raft: RaftService, { join, peers }: NodeDescription):
   return raft.join(seeds, options);
 }
 
-function createServer(node: NodeDescription, { clock, listener, logger, soon }: NodePorts): RpcServer {
+function createServer(node: NodeDescription, ports: NodePorts): RpcServer {
+  const { clock, listener, logger, soon, variables } = ports;
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
   const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls } = node;
@@ -292,11 +283,12 @@ function createServer(node: NodeDescription, { clock, listener, logger, soon }: 
     clock,
     insecure,
     interceptors,
-    limits: { maxUserHeapBytes: Math.min(MAX_INT32, Math.floor(processHeap.limitBytes / 8)), ...limits },
+    limits,
     listener,
     logger,
     origins,
     soon,
+    variables,
   });
 }
 

@@ -2,13 +2,13 @@ import { is, isObject, parseOptions } from '../../base/index.js';
 import { checkNodeSettings } from '../../host/index.js';
 import { checkGroupLimitOptions } from '../../protocol/index.js';
 import { checkConnectionLimits } from '../../rpc/index.js';
+import { SERVER_TYPES } from '../../rpc/server/index.js';
 import type { JoinOptions } from '../group/join-cluster.js';
 import { GROUP_TYPES } from '../placement/declarations.js';
 import type { PlacementOptions } from '../placement/node-placement.js';
 import type { NodeOptions } from './options.js';
 
 const ADDRESSES = is.listOf(is.text, 'a list of addresses, or an object with seeds');
-const ROLES = is.listOf(is.text, 'a list of roles');
 const JOIN = is.options<JoinOptions & { readonly seeds: unknown }>({
   seeds: is.checkedLater,
   learner: is.boolean,
@@ -51,22 +51,7 @@ const NODE = is.options<NodeOptions>(
     advertise: is.text,
     handleSignals: is.boolean,
     shutdownTimeoutMs: is.delayMs,
-    insecure: is.boolean,
-    secret: is.matching(
-      'a string or a list of strings',
-      (value) => typeof value === 'string' || Array.isArray(value),
-    ),
-    tls: is.matching('an object with the paths cert and key', isObject),
-    auth: is.either('a function, or an object with issuer and audience', is.object, is.callback),
-    authorize: is.callback,
-    defaultRoles: ROLES,
-    roles: is.recordOf(ROLES, 'an object with a list of roles for each name'),
-    quotas: is.either('an object or a function', is.object, is.callback),
-    isRevoked: is.callback,
-    origins: is.listOf(is.text, 'a list of origins'),
-    interceptors: is.listOf(is.callback, 'a list of functions'),
-    limits: is.object,
-    logger: is.withMethod('log'),
+    ...SERVER_TYPES,
   },
   ['machines'],
 );

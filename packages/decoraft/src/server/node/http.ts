@@ -23,7 +23,7 @@ interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly listServed: () => readonly ServedGroup[];
   readonly placement: Pick<NodePlacement, 'catchUp' | 'groupCount'> | undefined;
   readonly origins: readonly string[];
-  readonly insecure: boolean | undefined;
+  readonly insecure: boolean;
 }
 
 export function createHttpApi({ groups, insecure, listServed, placement, ...options }: HttpOptions): HttpApi {
@@ -44,7 +44,7 @@ export function createHttpApi({ groups, insecure, listServed, placement, ...opti
       if (known?.revision !== revision) known = { revision, targets: listTargets(server, listServed()) };
       return known.targets;
     },
-    isOwnHost: (request) => isOwnHost(request, groups.values()) && (insecure === true || !isProxied(request)),
+    isOwnHost: (request) => isOwnHost(request, groups.values()) && (insecure || !isProxied(request)),
   });
 }
 

@@ -100,7 +100,7 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly services?: InstancesOrFactories<Service | ServiceRegistration>;
   /**
-   * Continuously backs up all groups to S3 or a directory. `startNode` also does if `DECORAFT_BACKUP` is set.
+   * Continuously backs up all groups to S3 or a directory. Also on if `DECORAFT_BACKUP` is set.
    */
   readonly backup?: BackupOptions | undefined;
   /** Whether to serve the health of the node; true by default. See `HealthClient` of `decoraft/client`. */
@@ -117,7 +117,7 @@ export interface NodeDescription extends SecurityOptions {
   readonly http?: boolean;
   /**
    * Restricts `/metrics` and the reasons of failed probes to requests with
-   * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. `startNode` defaults to
+   * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. Default:
    * `DECORAFT_MONITOR_TOKEN`; without one, they are public, unless the `Host` of a plain HTTP request is a
    * public name other than a member's. A node with authentication then hides the reasons, and the names of
    * groups, queues and other data.
@@ -132,7 +132,7 @@ export interface NodeDescription extends SecurityOptions {
   readonly advertise?: string;
   /**
    * Accepts unencrypted connections from other machines. With a `secret`, clients still need a token.
-   * Without one, also lets the node start in production. `startNode` defaults to `DECORAFT_INSECURE`.
+   * Without one, also lets the node start in production. Default: `DECORAFT_INSECURE`.
    */
   readonly insecure?: boolean;
   /**

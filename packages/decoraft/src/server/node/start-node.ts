@@ -9,9 +9,10 @@ import {
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
   secureRandom,
+  throwUncaught,
 } from '../../base/index.js';
 import { offerProgram } from '../../replay/index.js';
-import { hasAuthentication } from '../../rpc/server/index.js';
+import { stderrLogger } from '../../rpc/server/index.js';
 import {
   assertKnownFormat,
   durableReplicaStore,
@@ -20,8 +21,6 @@ import {
   memoryReplicaStore,
   memoryStorage,
 } from '../../storage/index.js';
-import { checkCompiledCode } from '../../project/index.js';
-import { stderrLogger } from '../group/stderr-logger.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
@@ -78,33 +77,20 @@ async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions
 async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
   const { dataDir, logger: given = stderrLogger(), ...description } = options;
   const logger = createSafeLogger(given);
-  const { onFatal = (error) => throwUncaught(offerReset(error, dataDir)) } = options;
-  const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
-  const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
-  const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;
-  const { backup = process.env['DECORAFT_BACKUP']?.trim() ? {} : undefined } = options;
-  if (process.env['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...options, secret })) {
-    throw new DecoraftError(
-      'InvalidArgument',
-      'NODE_ENV is production, but the node has no secret, so every program and proxy on this host could read and ' +
-        'change all data; set DECORAFT_SECRET to the output of `npx decoraft secret`, or set `insecure: true`',
-    );
-  }
+  const { onFatal = (error) => void setImmediate(throwUncaught, offerReset(error, dataDir)) } = options;
   const mode = resolveConsoleMode(options);
   const placement = (options.placement ?? options.groups) && {
     zone: process.env['DECORAFT_ZONE']?.trim() || undefined,
     ...options.placement,
   };
   if (dataDir !== IN_MEMORY) await assertKnownFormat(dataDir);
-  const noteCode = dataDir === IN_MEMORY ? undefined : checkCompiledCode(dataDir, logger);
   const node = await assembleNode(
-    { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
+    { ...description, onFatal, ...(placement && { placement }) },
     {
       clock: systemClock,
       random: secureRandom,
       logger,
-      storage: (sizes) =>
-        dataDir === IN_MEMORY ? memoryStorage() : durableStorage(dataDir, { ...sizes, logger }),
+      storage: (sizes) => (dataDir === IN_MEMORY ? memoryStorage() : durableStorage(dataDir, sizes)),
       replicas:
         dataDir === IN_MEMORY
           ? memoryReplicaStore()
@@ -114,7 +100,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   ).catch((thrown: unknown) => {
     throw offerReset(thrown, dataDir);
   });
-  noteCode?.();
+  const { secret } = node.server.options;
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   announceNode(node);
@@ -140,13 +126,4 @@ function offerReset(thrown: unknown, dataDir: string): unknown {
     return error;
   }
   return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
-}
-
-/**
- * Throws outside of any promise or handler, so that the process exits unless it handles uncaught exceptions.
- */
-function throwUncaught(error: unknown): void {
-  setImmediate(() => {
-    throw error;
-  });
 }

@@ -23,7 +23,7 @@ export function checkEarlierServiceCalls(
       if (registered.has(step)) continue;
       throw new DecoraftError(
         'SchemaMismatch',
-        `runs of release ${release} of ${name} may call ${step}, which the option services does not have; ` +
+        `runs of release ${release} of ${name} may call ${step}, which this node does not register; ` +
           'keep the service under that name too, until those runs have ended and ' +
           `\`npx decoraft release --prune REF\` has pruned release ${release}`,
       );

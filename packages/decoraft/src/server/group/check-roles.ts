@@ -10,7 +10,7 @@ import {
   type StateMachine,
 } from '../../state-machine/index.js';
 import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
-import type { ServedGroup } from '../group/node-groups.js';
+import type { ServedGroup } from './node-groups.js';
 
 /** Returns the roles of a method, including those from the options of the node. */
 function findRoles(

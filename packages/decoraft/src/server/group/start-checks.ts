@@ -1,0 +1,74 @@
+/** Checks the machines of a server against its options and services, when their groups start. */
+import type { Logger } from '../../base/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import { checkEarlierServiceCalls } from '../workflows/check-services.js';
+import { checkReceivers } from './check-receivers.js';
+import { checkLinkedRoles, checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
+import type { ServedGroup } from './node-groups.js';
+
+/** The state that all checks of one server share. */
+interface ServerChecks {
+  readonly open: Set<StartChecks>;
+  /** The warnings that were logged. Groups with the same machines would repeat them. */
+  readonly logged: Set<string>;
+}
+
+const checksByServer = new WeakMap<RpcServer, ServerChecks>();
+
+/** The checks for groups that start together: one `RaftService`, or the placed groups of a node. */
+export class StartChecks {
+  readonly #server: RpcServer;
+  readonly #logger: Logger;
+  readonly #listGroups: () => readonly ServedGroup[];
+  readonly #shared: ServerChecks;
+  #hasStarted = false;
+
+  constructor(server: RpcServer, logger: Logger, listGroups: () => readonly ServedGroup[]) {
+    this.#server = server;
+    this.#logger = logger;
+    this.#listGroups = listGroups;
+    this.#shared = checksByServer.get(server) ?? { open: new Set(), logged: new Set() };
+    checksByServer.set(server, this.#shared);
+    this.#shared.open.add(this);
+  }
+
+  /**
+   * Call it before the groups start.
+   *
+   * @throws DecoraftError `InvalidArgument` if roles would not protect a machine as they appear to;
+   *   `SchemaMismatch` if the server lacks a service that an earlier release calls.
+   */
+  assertSafe(): void {
+    const groups = this.#listGroups();
+    checkOpenEntities(this.#server.options, groups);
+    checkLinkedRoles(this.#server.options, groups);
+    checkEarlierServiceCalls(groups, this.#server);
+  }
+
+  /** Logs likely mistakes. Call it after the groups have started. */
+  warn(): void {
+    this.#hasStarted = true;
+    const { logged } = this.#shared;
+    for (const warning of this.#findWarnings()) {
+      if (!logged.has(warning)) this.#logger.log('warn', warning);
+      logged.add(warning);
+    }
+  }
+
+  /** Makes the checks of other groups ignore these. */
+  close(): void {
+    this.#shared.open.delete(this);
+  }
+
+  *#findWarnings(): Iterable<string> {
+    const server = this.#server;
+    const all = [...this.#shared.open];
+    // A key of `roles` may name a machine of any group, and a group registers machines until it starts.
+    if (all.every((checks) => checks.#hasStarted)) {
+      const allGroups = all.flatMap((checks) => checks.#listGroups());
+      yield* checkRoles(Object.keys(server.options.roles ?? {}), server, allGroups);
+    }
+    if (server.authenticates) yield* checkSharedMachines(server.options, this.#listGroups());
+    yield* checkReceivers(this.#listGroups());
+  }
+}
