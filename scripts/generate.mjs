@@ -19,11 +19,12 @@ const sourcesByDirectory = {
     '../bench/online',
     '../bench/rpc',
     '../bench/state',
-    '../examples/!(shop)/src',
+    '../examples/!(scheduler|shop)/src',
   ],
   [`test/${LEDGER}/v1`]: ['.'],
   [`test/${LEDGER}/v2`]: ['.'],
-  // A separate project, because its dev server writes a lock there.
+  // Separate projects, because their own scripts run the generator, which writes a lock there.
+  'examples/scheduler': ['src'],
   'examples/shop': ['src'],
 };
 

@@ -12,7 +12,7 @@ const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 
 const scripts = {
   create: ['node scripts/create.mjs'],
-  demo: ['node examples/key-value/dist/demo.js'],
+  demo: ['npm run demo --silent --workspace examples/scheduler'],
   agent: ['npm start --silent --workspace examples/agent --'],
   realworld: ['npm start --silent --workspace examples/realworld --'],
   shop: ['npm start --silent --workspace examples/shop --'],
@@ -48,6 +48,9 @@ for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
 if (name === 'parity')
   run('cd test/rigs/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
 run('npm run --silent build');
+// npm links a command only if its file exists, and the first install precedes the first build.
+if (name === 'demo' && !existsSync(join(ROOT, 'node_modules/.bin/decoraft')))
+  run('npm rebuild --ignore-scripts --silent decoraft');
 for (const command of commands) run([command, ...rest.map(quote)].join(' '));
 
 /** Returns the command of a part. Lists the parts and exits if there is no such part. */

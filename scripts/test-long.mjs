@@ -11,7 +11,7 @@ const { positionals, values } = parseArgs({ allowPositionals: true, options: { f
 const size = (small, full) => (values.full ? full : small);
 
 /** The other stacks install whole frameworks and runtimes, or wait for minutes. */
-const QUICK_STACKS = 'attachments express keyv libraries react-page round-trip socket-io webhook';
+const QUICK_STACKS = 'attachments express keyv libraries react-page round-trip scheduler socket-io webhook';
 const RANDOM_TESTS = "$(git grep -l support/seeds -- '*.test.ts')";
 
 const PARTS = {

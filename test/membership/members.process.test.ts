@@ -12,7 +12,7 @@ import {
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
-import { end, start } from '../../examples/live-members/src/processes.js';
+import { end, start } from './live-members/processes.js';
 import { closeAll, later } from '../support/later.js';
 
 afterEach(closeAll);

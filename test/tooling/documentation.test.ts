@@ -110,16 +110,25 @@ describe('the documentation', () => {
   it.each([
     ['counter', 'counter.machine.ts'],
     ['counter', 'main.ts'],
-    ['lease', 'leases.machine.ts'],
-    ['lease', 'leases.ts'],
   ])('shows the current %s example: %s', (example, name) => {
     expect(documentedFiles().get(name)).toBe(
       readFileSync(inRepository(`examples/${example}/src/${name}`), 'utf8'),
     );
   });
 
+  it('shows the machine with which timers are tested, and adds its name', () => {
+    const shown = documentedFiles().get('leases.machine.ts')!;
+    expect(shown.replace("  static readonly singleton = 'leases';\n\n", '')).toBe(
+      readFileSync(inRepository('test/state-machine/timers/leases.machine.ts'), 'utf8'),
+    );
+  });
+
   it.each([...savedFiles('docs/guide/shop.md')])('shows the current shop example: %s', (path, text) => {
     expect(text).toBe(readFileSync(inRepository(`examples/shop/${path}`), 'utf8'));
+  });
+
+  it.each([...savedFiles('docs/guide/scheduler.md')])('shows the current scheduler: %s', (path, text) => {
+    expect(text).toBe(readFileSync(inRepository(`examples/scheduler/${path}`), 'utf8'));
   });
 
   it('shows current excerpts', () => {

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { LeasesClient } from '../../../examples/lease/src/generated/leases.client.js';
-import { Leases } from '../../../examples/lease/src/generated/operations.js';
+import { LeasesClient } from './generated/leases.client.js';
+import { Leases } from './generated/operations.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];

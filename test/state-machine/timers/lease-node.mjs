@@ -1,13 +1,12 @@
 /**
- * Node process of the lease example: `node lease-node.mjs ID DATA_DIR PEERS_AS_JSON
+ * Node process with the machine `Leases`: `tsx lease-node.mjs ID DATA_DIR PEERS_AS_JSON
  * [{"settings":…}]`. Prints a line `EXPIRED {…}` with the log index for each expired lease. After a restart,
  * prints again what it applies again.
  */
 import { addMonitor } from 'decoraft/internal/server';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, stderrLogger } from 'decoraft/server';
-import { Leases } from '../../../examples/lease/dist/leases.machine.js';
-import '../../../examples/lease/dist/generated/operations.js';
+import { Leases } from './generated/operations.ts';
 
 const [id, dataDir, peersAsJson, moreAsJson = '{}'] = process.argv.slice(2);
 const peers = JSON.parse(peersAsJson);

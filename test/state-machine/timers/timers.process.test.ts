@@ -2,10 +2,10 @@ import { fileURLToPath } from 'node:url';
 import { connect } from 'decoraft/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { until } from '../../support/node-process.js';
-import { LeasesClient } from '../../../examples/lease/src/generated/leases.client.js';
+import { LeasesClient } from './generated/leases.client.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 
-const program = [fileURLToPath(new URL('lease-node.mjs', import.meta.url))];
+const program = ['--import', 'tsx', fileURLToPath(new URL('lease-node.mjs', import.meta.url))];
 /**
  * Small enough that a few leases cause a snapshot. The log stays: a node that installs a snapshot misses
  * events.

@@ -3,10 +3,10 @@ import { Counter as SharedCounter, Queues, ReplicatedMap, ReplicatedSet, Value }
 import { entities, startNode } from 'decoraft/server';
 import { Counter } from '../../../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../../../examples/key-value/src/generated/operations.js';
-import { Leases } from '../../../../examples/lease/src/generated/operations.js';
 import { Cart, Lobby, Show } from '../../../../examples/shop/src/generated/operations.js';
 import { Results } from '../../../../examples/task-queue/src/generated/operations.js';
 import { Clerk, Shop } from '../../../http/generated/operations.js';
+import { Leases } from '../../../state-machine/timers/generated/operations.js';
 import '../../../support/shop-drafts.js';
 
 await startNode({

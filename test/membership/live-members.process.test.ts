@@ -4,13 +4,13 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 
-const demo = fileURLToPath(new URL('../../examples/live-members/dist/demo.js', import.meta.url));
+const scenario = fileURLToPath(new URL('live-members/scenario.ts', import.meta.url));
 
 it(
   'killing and restarting nodes causes leader changes, but takes no member offline',
   { tags: 'long' },
   async () => {
-    const args = [demo, JSON.stringify(await freePeers())];
+    const args = ['--import', 'tsx', scenario, JSON.stringify(await freePeers())];
     const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 170_000 });
     const lines = stdout.split('\n');
     const versions = lines.flatMap((line) => /^(\d+):/.exec(line)?.[1] ?? []).map(Number);

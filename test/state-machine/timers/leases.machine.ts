@@ -15,8 +15,6 @@ interface Held extends Lease {
 
 /** Leases on names. A name has one holder at a time, until the lease is released or expires. */
 export class Leases extends StateMachine {
-  static readonly singleton = 'leases';
-
   /** With authentication, a caller needs the secret or a token with this role. */
   static override readonly roles = ['decoraft:backend'];
 

@@ -28,7 +28,7 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../leases.machine.ts': 'a9774c05',
+    '../leases.machine.ts': '6a10dd58',
   },
 });
 export type Leases = Source;

@@ -5,13 +5,11 @@
 import type { ChildProcess } from 'node:child_process';
 import { type Cluster, connect } from 'decoraft/client';
 import { type MembershipChange, Observer } from 'decoraft/membership';
-import { end, freePeers, start, until } from './processes.js';
+import { until } from '../../support/node-process.js';
+import { end, start } from './processes.js';
 
-/** Optional argument: addresses of the nodes by ID, as JSON. */
-const [peersAsJson] = process.argv.slice(2);
-const peers = peersAsJson
-  ? (JSON.parse(peersAsJson) as Record<string, string>)
-  : await freePeers(['a', 'b', 'c']);
+/** The only argument is the addresses of the nodes by ID, as JSON. */
+const peers = JSON.parse(process.argv[2]!) as Record<string, string>;
 const addresses = Object.values(peers);
 const nodes = new Map(Object.keys(peers).map((id) => [id, start('node', id, JSON.stringify(peers))]));
 const members = new Map<string, ChildProcess>();
@@ -29,12 +27,12 @@ try {
   await using cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
   await using observer = await Observer.open(cluster);
   observer.onChange((change) => console.log(describe(change)));
-  await runDemo(cluster, observer);
+  await runScenario(cluster, observer);
 } finally {
   await Promise.all([...members.values(), ...nodes.values()].map((child) => end(child)));
 }
 
-async function runDemo(cluster: Cluster, observer: Observer): Promise<void> {
+async function runScenario(cluster: Cluster, observer: Observer): Promise<void> {
   const leads = (id: string) => () => observer.groupLeader('storage')?.id === id;
   const isOnline = (id: string) => observer.member(id)?.isOnline ?? false;
 

@@ -1,4 +1,4 @@
-/** A member process, until SIGTERM or a kill: `node dist/member.js ID ADDRESSES [GROUP…]`. */
+/** A member process, until SIGTERM or a kill: `node member.mjs ID ADDRESSES [GROUP…]`. */
 import { connect } from 'decoraft/client';
 import { Member } from 'decoraft/membership';
 
@@ -18,7 +18,7 @@ member.on('ended', ({ reason }) => console.log(`${id} is no longer a member: ${r
 
 process.once('SIGTERM', () => void leave());
 
-async function leave(): Promise<void> {
+async function leave() {
   await member.leave();
   await cluster.close();
 }

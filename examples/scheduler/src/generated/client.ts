@@ -2,16 +2,19 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import type { CallOptions, Cluster } from 'decoraft/client';
 import { combineClients, type CombinedClients } from 'decoraft/generated/client';
-import { LeasesClient } from './leases.client.js';
+import { HistoryClient } from './history.client.js';
+import { JobsClient } from './jobs.client.js';
 
 /** The clients of the application, by the names that its classes state. */
 export interface AppClient extends CombinedClients {
-  readonly leases: LeasesClient;
+  readonly history: HistoryClient;
+  readonly jobs: JobsClient;
 }
 
 /** Returns the clients for a connection. Sends nothing. `defaults` applies to all of their calls. */
 export function createAppClient(cluster: Cluster, defaults: CallOptions = {}): AppClient {
   return combineClients<AppClient>(defaults, {
-    leases: (options) => new LeasesClient(cluster, 'leases', options),
+    history: (options) => new HistoryClient(cluster, 'history', options),
+    jobs: (options) => new JobsClient(cluster, 'jobs', options),
   });
 }

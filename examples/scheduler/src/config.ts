@@ -1,0 +1,13 @@
+/** The addresses of the nodes by ID. To use others, set `PEERS` to such an object in JSON. */
+export const peers: Record<string, string> = process.env['PEERS']
+  ? JSON.parse(process.env['PEERS'])
+  : { a: '127.0.0.1:2101', b: '127.0.0.1:2102', c: '127.0.0.1:2103' };
+
+/** Nodes read this variable by themselves. Clients pass it to `connect`. */
+export const secret = process.env['DECORAFT_SECRET'];
+
+/** Calls carry the ID of a service, not its name. The default ID is a hash of the name. */
+export const STATUS_SERVICE = { name: 'status', id: 100 };
+
+/** The group of the membership that all workers join. */
+export const WORKER_GROUP = 'workers';

@@ -1,0 +1,59 @@
+/** One worker: `tsx src/worker.ts NAME [MILLISECONDS_PER_JOB]`. */
+import { connect } from 'decoraft/client';
+import { Member, Observer } from 'decoraft/membership';
+import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { peers, secret, WORKER_GROUP } from './config.js';
+import { createAppClient } from './generated/client.js';
+import { Routine } from './routine.js';
+
+const [name, jobMs = '200'] = process.argv.slice(2);
+if (!name) throw new Error('pass the name of the worker, such as ada');
+
+const cluster = await connect(Object.values(peers), { secret, connectTimeoutMs: 60_000 });
+const { jobs } = createAppClient(cluster);
+
+// The member sends heartbeats from now on. Five seconds without one take it offline.
+const member = await Member.join(cluster, { id: name, address: hostname(), groups: [WORKER_GROUP] });
+member.on('ended', ({ reason }) => {
+  console.error(`${name} is no longer a member: ${reason}`);
+  process.exit(1);
+});
+
+// An event only wakes the worker, which then reads its jobs. So one wake-up makes up for any missed events.
+const working = new Routine(runJobs);
+await jobs.onAssigned(member.id, () => working.wake());
+working.wake();
+
+const observer = await Observer.open(cluster);
+const reporting = new Routine(reportWorkers);
+observer.onChange(() => reporting.wake());
+observer.onReset(() => reporting.wake());
+reporting.wake();
+
+console.log(`${name} is ready`);
+
+async function runJobs(): Promise<void> {
+  while (true) {
+    const job = await jobs.next(member.id);
+    if (!job) return;
+    console.log(`${name} starts job ${job.id}`);
+    const words = await countWords(job.text);
+    const isAccepted = await jobs.complete(job.id, member.id, words);
+    console.log(`${name} ${isAccepted ? 'has completed' : 'has lost'} job ${job.id}`);
+  }
+}
+
+/** The leader of the group reports who is online. If that worker dies, the next leader reports its death. */
+async function reportWorkers(): Promise<void> {
+  if (observer.groupLeader(WORKER_GROUP)?.id !== member.id) return;
+  const online = observer.groupMembers(WORKER_GROUP).filter(({ isOnline }) => isOnline);
+  const names = online.map(({ id }) => id);
+  await jobs.setWorkers(names, observer.version);
+}
+
+/** Stands for your real work. It runs again if its worker dies, so it must be safe to repeat. */
+async function countWords(text: string): Promise<number> {
+  await sleep(Number(jobMs));
+  return text.match(/\S+/g)?.length ?? 0;
+}
