@@ -13,7 +13,9 @@ function createSidebar() {
     .split(/^## /m)
     .slice(1)
     .map((section) => {
-      const paths = Array.from(section.matchAll(/\]\((\w[\w/-]*\.md)\)/g), ([, path]) => path);
+      // A page that a path only mentions after its numbered steps belongs to a later section.
+      const links = section.match(/^(?:\d+\.|-) .*/gm).join('\n');
+      const paths = Array.from(links.matchAll(/\]\((\w[\w/-]*\.md)\)/g), ([, path]) => path);
       const newPaths = paths.filter((path) => !listed.has(path));
       for (const path of newPaths) listed.add(path);
       return { text: section.split('\n')[0], items: newPaths.map(createItem) };
@@ -64,7 +66,7 @@ function drawDiagrams(markdown) {
 export default defineConfig({
   title: 'Decoraft',
   description:
-    'Your backend as TypeScript classes: durable entities, live queries and workflows, replicated on your own servers.',
+    'TypeScript classes, replicated with Raft: a toolkit of state machines, services and a membership, and a backend built on it.',
   base: BASE,
   srcDir: 'generated',
   outDir: 'dist',
@@ -90,7 +92,8 @@ export default defineConfig({
   },
   themeConfig: {
     nav: [
-      { text: 'Guide', link: '/guide/getting-started' },
+      { text: 'The toolkit', link: '/guide/three-nodes' },
+      { text: 'A backend', link: '/guide/getting-started' },
       { text: 'Comparisons', link: '/about/comparisons' },
       { text: 'Limits', link: '/about/limits' },
       { text: 'API', link: '/api/' },

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   existsSync,
@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
+import { Observer } from 'decoraft/membership';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
 import { call } from '../rigs/swarm/feature.js';
@@ -126,6 +127,9 @@ it('the code generator runs from its package and writes the files that the examp
     'greeter.client.ts',
     'greeter.operations.ts',
     'greeter.table.ts',
+    'host.client.ts',
+    'host.operations.ts',
+    'host.table.ts',
     'invitations.client.ts',
     'invitations.operations.ts',
     'invitations.table.ts',
@@ -155,6 +159,9 @@ it('the code generator runs from its package and writes the files that the examp
     'purse.operations.ts',
     'purse.table.ts',
     'server.ts',
+    'settings.client.ts',
+    'settings.operations.ts',
+    'settings.table.ts',
     'story.client.ts',
     'story.operations.ts',
     'story.table.ts',
@@ -183,7 +190,28 @@ it('the code generator runs from its package and writes the files that the examp
   await run('npx', 'decoraft', 'generate', '--check');
 });
 
-it('the example of the README shows an event and a live join, and refuses a taken name', async () => {
+it('the example of the README runs a service, a machine and a membership on three nodes', async () => {
+  const start = async (file: string, ...args: string[]): Promise<ChildProcessWithoutNullStreams> => {
+    const child = spawn(process.execPath, [await compile(file), ...args], { cwd: folder });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return child;
+  };
+  for (const id of ['a', 'b', 'c']) await start('server.ts', id);
+  await using cluster = await connect(['127.0.0.1:2201'], { connectTimeoutMs: LIMIT_MS });
+  await until('a node leads', async () => (await cluster.info().catch(() => undefined))?.leader, LIMIT_MS);
+
+  const worker = await start('worker.ts');
+  let output = '';
+  for (const stream of [worker.stdout, worker.stderr]) stream.on('data', (text) => (output += text));
+  // The event and the result of the query may arrive in either order.
+  await expect
+    .poll(() => output.trim().split('\n').toSorted())
+    .toEqual(['changed to fast', 'mode: fast', expect.stringMatching(/^uptime: [\d.]+$/)]);
+  await using observer = await Observer.open(cluster);
+  await expect.poll(() => observer.groupLeader('workers')?.address).toBe('10.0.0.7:80');
+});
+
+it('the backend in two files shows an event and a live join, and refuses a taken name', async () => {
   const child = spawn(process.execPath, [await compile('friends.ts')], { cwd: folder });
   const exited = once(child, 'exit');
   // The next example needs the port.
