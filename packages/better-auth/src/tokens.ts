@@ -99,7 +99,8 @@ export class Logouts {
    */
   follow(cluster: Cluster): Promise<void> {
     return new Promise((resolve, reject) => {
-      new AuthLogoutsClient(cluster, 'authLogouts').live
+      // With a signal of its own, the query outlives a stream of a service that calls this method.
+      new AuthLogoutsClient(cluster, 'authLogouts', { signal: new AbortController().signal }).live
         .listLogouts()
         .subscribe(({ error, status, value }) => {
           this.#sessions = value && new Set(value);

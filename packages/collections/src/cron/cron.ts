@@ -4,9 +4,10 @@ import {
   checkPositive,
   describeFailure,
   MAX_TIMER_MS,
+  OUTLIVE_STREAM,
+  type Pin,
   rethrow,
   warn,
-  type Pin,
 } from '../support/calls.js';
 import { truncateReason } from '../support/data.js';
 import { checkTimeouts, type JobOptions, runJob, WorkerCalls } from '../support/worker.js';
@@ -170,7 +171,9 @@ class CronConnection {
   /** Subscribes, unless the subscription is active. */
   subscribe(): Promise<unknown> {
     if (this.#subscription) return this.#subscription;
-    this.#subscription = this.jobs.onChanged((name) => this.tasks.get(name)?.wake());
+    this.#subscription = this.jobs
+      .with({ signal: OUTLIVE_STREAM })
+      .onChanged((name) => this.tasks.get(name)?.wake());
     void this.#forgetAtEnd(this.#subscription);
     return this.#subscription;
   }

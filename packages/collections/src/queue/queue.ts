@@ -3,9 +3,10 @@ import {
   checkFilter,
   checkOptionNames,
   hasCode,
+  OUTLIVE_STREAM,
+  type Pin,
   rethrow,
   unwrapRejection,
-  type Pin,
 } from '../support/calls.js';
 import { copyWith } from '../support/copy-with.js';
 import { type Data, StaleReceipt, truncateReason } from '../support/data.js';
@@ -446,7 +447,7 @@ export class Queue<Item = Data> {
 
   async #awaitEnd(id: number, options: CallOptions): Promise<ItemStatus | undefined> {
     const queues = this.#queues.with(options);
-    const ends = queues.onEnded(this.name, id);
+    const ends = queues.with({ signal: options.signal ?? OUTLIVE_STREAM }).onEnded(this.name, id);
     try {
       await ends.ready;
       const status = await queues.getStatus(this.name, id);

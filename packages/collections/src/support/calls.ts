@@ -37,6 +37,12 @@ export function unwrapRejection(thrown: unknown): unknown {
   return new DecoraftError(code as DecoraftError['code'], withoutCode, { cause: thrown, data });
 }
 
+/**
+ * A signal that never aborts. Without a signal, a subscription ends with the stream of a service that has opened
+ * it. Those that several callers share, or that belong to a call, must not.
+ */
+export const OUTLIVE_STREAM: AbortSignal = new AbortController().signal;
+
 /** Throws the machine's own error instead of `CommandRejected`. */
 export function rethrow(thrown: unknown): never {
   throw unwrapRejection(thrown);

@@ -4,10 +4,11 @@ import {
   getResetReason,
   hasCode,
   MAX_TIMER_MS,
+  OUTLIVE_STREAM,
+  type Pin,
   refuseActAs,
   sleep,
   unwrapRejection,
-  type Pin,
 } from './calls.js';
 import { copyWith } from './copy-with.js';
 
@@ -347,6 +348,7 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
   Client: new (
     cluster: Cluster,
     machine: string,
+    options: CallOptions,
   ) => Omit<WaiterService<Notice>, 'listen'> & Record<NoInfer<Event>, WaiterService<Notice>['listen']>,
   event: Event,
   options: CallOptions = {},
@@ -357,7 +359,7 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
   // A client of another class must get the machine's error, not its sessions.
   const key = `${Client.name} ${machine}`;
   if (!byKey.has(key)) {
-    const client = new Client(cluster, machine);
+    const client = new Client(cluster, machine, { signal: OUTLIVE_STREAM });
     // The methods of generated clients are bound.
     const { register, unregister } = client;
     byKey.set(key, new WaiterSessions(cluster, { register, unregister, listen: client[event] }));

@@ -161,6 +161,11 @@ class StoredContextVariable<Value> implements ContextVariable<Value> {
   }
 }
 
+/** Like {@link ContextVariable.get}, but returns `undefined` where that throws. */
+export function peekContext<Value>(variable: ContextVariable<Value>): Value | undefined {
+  return forbiddenScope ? undefined : variable.get();
+}
+
 /** Enters or leaves a scope. Returns the previous one. */
 export function exchangeForbiddenScope(scope: ForbiddenScope | undefined): ForbiddenScope | undefined {
   const previous = forbiddenScope;

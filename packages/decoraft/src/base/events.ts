@@ -1,3 +1,5 @@
+import { runOutsideStream } from './stream-scope.js';
+
 /** Typed events by name. */
 export { EventEmitter } from 'eventemitter3';
 
@@ -23,7 +25,8 @@ export class Listeners<Args extends readonly unknown[] = []> {
   add(listener: (...args: Args) => void, report: (thrown: unknown) => void = throwUncaught): StopListening {
     const guarded = (...args: Args): void => {
       try {
-        listener(...args);
+        // The source is shared: it may have been started by a stream that the listener has nothing to do with.
+        runOutsideStream(() => listener(...args));
       } catch (thrown) {
         report(thrown);
       }
@@ -47,11 +50,11 @@ export function throwUncaught(thrown: unknown): void {
 
 /**
  * Emits an event. If a listener throws, the error surfaces as an uncaught one and does not disturb the
- * emitter.
+ * emitter. The listeners are not part of a stream that has caused the event.
  */
 export function emitSafely(emit: () => void): void {
   try {
-    emit();
+    runOutsideStream(emit);
   } catch (thrown) {
     throwUncaught(thrown);
   }

@@ -13,6 +13,7 @@
  * - `secret.ts`, `revealed-secrets.ts`: texts that operators do not see, even if an error quotes them.
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
+ * - `stream-scope.ts`: ends the subscriptions of a service's stream with that stream.
  * - `sandbox.ts`, `call-guard.ts`: detect that a user's code has run out of time, memory or stack.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
  * - `input-limits.ts`: limits the bytes, values and hash collisions in a user's arguments.
@@ -59,6 +60,13 @@ export {
   NO_METADATA,
   runWithoutContext,
 } from './context.js';
+export {
+  findStreamScope,
+  runInStreamScope,
+  runOutsideStream,
+  StreamScope,
+  waitForItem,
+} from './stream-scope.js';
 export {
   FairLimiter,
   type FairLimiterLimits,

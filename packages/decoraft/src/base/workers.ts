@@ -1,5 +1,6 @@
 import { withTimeout } from './async.js';
 import { type Clock, systemClock } from './ports.js';
+import { runOutsideStream } from './stream-scope.js';
 
 /** How long a shutdown waits for running jobs: half of the time that Kubernetes allows a pod by default. */
 export const SHUTDOWN_TIMEOUT_MS = 15_000;
@@ -55,7 +56,7 @@ export class Workers {
     const worker = new Worker(what);
     for (const owner of this.#owners) owner.#add(worker);
     try {
-      return await work(worker);
+      return await runOutsideStream(() => work(worker));
     } finally {
       for (const owner of this.#owners) owner.#delete(worker);
     }

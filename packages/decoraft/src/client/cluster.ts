@@ -54,6 +54,7 @@ import { addUser, type CallOptions, checkCallOptions, encodeUser, isSignal } fro
 import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
 import { createPin } from './connection/pin.js';
+import { bindToStream, withStreamSignal } from './connection/stream-signal.js';
 import { Epoch, type EpochOptions } from './epoch.js';
 import {
   ClientSubscription,
@@ -401,7 +402,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * types.
    */
   subscribe(call: MachineCall, options: CallOptions = {}): Subscription<unknown> {
-    return this.#subscribe(call, options);
+    return this.#subscribe(call, withStreamSignal(options));
   }
 
   /** Subscribes to an event with a callback. Generated clients call this with types. */
@@ -416,6 +417,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
         `${call.machine}.${call.name}: listener must be a function, got ${typeof listener}`,
       );
     }
+    listener = bindToStream(listener, options);
+    options = withStreamSignal(options);
     const subscription = this.#subscribe(call, options);
     await subscription.ready;
     subscription.deliverTo(listener).catch(() => undefined);

@@ -9,6 +9,7 @@ import {
   parseOptions,
   type Random,
   retry,
+  runOutsideStream,
   systemClock,
   systemRandom,
   withTimeout,
@@ -130,7 +131,11 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
  *   within `connectTimeoutMs`, `Unauthenticated` if the credentials do not match the cluster, or the
  *   `token` function has no token.
  */
-export async function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
+export function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
+  return runOutsideStream(() => openCluster(addresses, options));
+}
+
+async function openCluster(addresses: readonly string[], options: ConnectOptions): Promise<Cluster> {
   const parsed = parseOptions('connect', OPTIONS, options);
   const { clock, connectTimeoutMs, group, metadata, random, readToken, secret, signal, tls, token } = parsed;
   checkConnectionLimits(parsed.limits);

@@ -6,6 +6,7 @@ import {
   hasCode,
   onAbort,
   type Resolvers,
+  waitForItem,
   withTimeout,
 } from '../base/index.js';
 import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
@@ -272,7 +273,7 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
     if (this.#hasEnded) return { done: true, value: undefined };
     try {
       const items = await (this.#items ??= this.#begin());
-      const result = await items.next();
+      const result = await waitForItem(items.next());
       // The item may have waited in a buffer since the time of the former user.
       this.#reset?.throwIfAborted();
       if (!result.done) return { done: false, value: result.value };

@@ -157,6 +157,11 @@ export function toUrgentService({ ignoresContext, methods }: Service): Service {
   return { ignoresContext, methods: methods.map((method) => ({ ...method, scheduling: 'none' })) };
 }
 
+/** Whether a name is that of one of Decoraft's own services. Any of their calls may be repeated. */
+export function isBuiltInService(name: string): boolean {
+  return name.startsWith('decoraft.');
+}
+
 /** Names are usually constants of the program; the limit guards against names made up by a caller. */
 const MAX_CACHED_IDS = 4_096;
 const ids = new Map<string, number>();

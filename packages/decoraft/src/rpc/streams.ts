@@ -135,6 +135,9 @@ export class StreamSender {
   #onCredit: (() => void) | undefined;
   #iterator: AsyncIterator<Uint8Array> | undefined;
   #isStopped = false;
+  #closing: Promise<void> | undefined;
+  /** Makes {@link run} resolve although an item is pending. */
+  #onClosed: (() => void) | undefined;
   /** Context of the caller of {@link run}: the iterator is also closed in it. */
   #runInContext: ReturnType<typeof captureContext> | undefined;
 
@@ -148,15 +151,24 @@ export class StreamSender {
     return this.#isStopped;
   }
 
+  /** Set once the iterator is closed before its end. Resolves when its `return` has settled. */
+  get closing(): Promise<void> | undefined {
+    return this.#closing;
+  }
+
   /**
-   * Sends all items. Resolves at their end or after {@link stop}; rejects with errors of the items or the
-   * port.
+   * Sends all items. Resolves at their end. After {@link stop}, resolves when the pending item has arrived or the
+   * iterator's `return` has settled. Rejects with errors of the items or the port.
    */
   async run(open: () => AsyncIterable<Uint8Array>): Promise<void> {
     this.#runInContext = captureContext();
     try {
-      this.#iterator = open()[Symbol.asyncIterator]();
-      await this.#pump(this.#iterator);
+      const iterator = open()[Symbol.asyncIterator]();
+      this.#iterator = iterator;
+      await new Promise<void>((resolve, reject) => {
+        this.#onClosed = resolve;
+        this.#pump(iterator).then(resolve, reject);
+      });
     } catch (thrown) {
       this.#close();
       throw thrown;
@@ -181,7 +193,8 @@ export class StreamSender {
   #close(): void {
     const iterator = this.#iterator;
     this.#iterator = undefined;
-    this.#runInContext?.(() => void closeIterator(iterator));
+    if (!iterator?.return) return;
+    this.#closing = this.#runInContext?.(() => closeIterator(iterator)).then(this.#onClosed);
   }
 
   async #pump(iterator: AsyncIterator<Uint8Array>): Promise<void> {
@@ -210,9 +223,9 @@ export class StreamSender {
   }
 }
 
-async function closeIterator(iterator: AsyncIterator<Uint8Array> | undefined): Promise<void> {
+async function closeIterator(iterator: AsyncIterator<Uint8Array>): Promise<void> {
   try {
-    await iterator?.return?.();
+    await iterator.return?.();
   } catch {
     // The stream has ended already, so its error has no receiver.
   }

@@ -207,12 +207,14 @@ function encodeStreamItems(
       const opened = Promise.resolve(items).then((iterable) => getIterator(procedure, iterable));
       // The first `next` reports a failure, but it may wait long for credit or a writable socket.
       opened.catch(() => undefined);
+      let pending: Promise<IteratorResult<unknown>> | undefined;
       return {
         async next() {
           let result: IteratorResult<unknown>;
           try {
             const iterator = await opened;
-            result = await runInCall(service, context, () => iterator.next());
+            pending = runInCall(service, context, () => iterator.next());
+            result = await pending;
           } catch (thrown) {
             rethrow(procedure, maskError(thrown, args, context));
           }
@@ -221,7 +223,8 @@ function encodeStreamItems(
         },
         async return() {
           const iterator = await opened;
-          await runInCall(service, context, () => iterator.return?.());
+          // An iterator without `return` cannot be stopped, so it works until it has produced its item.
+          await runInCall(service, context, () => (iterator.return ? iterator.return() : pending));
           return { done: true, value: undefined };
         },
       };

@@ -5,6 +5,7 @@ import {
   DecoraftError,
   onAbort,
   type Resolvers,
+  runOutsideStream,
   WaitQueue,
   type WaitQueueEntry,
 } from '../../base/index.js';
@@ -96,7 +97,8 @@ export class CallTracker {
       const removeListener = signal && onAbort(signal, () => call.reject(takeAbortReason(signal)));
       const entry = this.#pending.add(call);
       try {
-        start(call);
+        // A call may start the background work of the connection, such as its heartbeats.
+        runOutsideStream(() => start(call));
       } catch (thrown) {
         call.reject(thrown);
       }

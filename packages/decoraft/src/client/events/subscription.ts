@@ -1,5 +1,12 @@
 import type { DecoraftError } from '../../base/index.js';
-import { createDeferred, type Deferred, getDetail, MAX_INT32, onAbort } from '../../base/index.js';
+import {
+  createDeferred,
+  type Deferred,
+  getDetail,
+  MAX_INT32,
+  onAbort,
+  waitForItem,
+} from '../../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   compareEventPositions,
@@ -282,7 +289,7 @@ export class ClientSubscription implements Subscription<unknown> {
   async *[Symbol.asyncIterator](): AsyncGenerator<unknown, void, undefined> {
     try {
       await this.ready;
-      while (await this.#waitForEvent()) {
+      while (await waitForItem(this.#waitForEvent())) {
         for (let next = this.#take(); next; next = this.#take()) {
           yield next.value();
           // The consumer requested the next event, so it has processed this one.

@@ -102,6 +102,7 @@ export class LiveCache {
       });
     };
     const store: LiveStore = new LiveStore({
+      hasSignal: signal !== undefined,
       start,
       stop,
       refresh: () => running?.refresh(),

@@ -10,10 +10,10 @@
  * An optimistic update changes the list as a whole, because a client cannot tell to which page a new row belongs. The
  * list shows that guess until all pages have a result from after the command.
  */
-import { DecoraftError, Listeners, type PageRequest } from '../../base/index.js';
+import { DecoraftError, Listeners, type PageRequest, runOutsideStream } from '../../base/index.js';
 import { isInvalidCursor } from '../../protocol/index.js';
 import { Guess, type OptimisticListener } from './guess.js';
-import type { LiveSnapshot, LiveStore } from './live-query.js';
+import { type LiveSnapshot, type LiveStore, subscribeInStream } from './live-query.js';
 
 /** The largest limit that tables and indexes accept. */
 const MAX_LIMIT = 1_000;
@@ -57,7 +57,7 @@ export interface LiveList<Item> {
 /** The live query of one page. */
 export interface PageQuery<Item> extends Pick<
   LiveStore,
-  'addList' | 'isRefreshing' | 'refresh' | 'subscribe'
+  'addList' | 'findOwner' | 'isRefreshing' | 'refresh' | 'subscribe'
 > {
   readonly getSnapshot: () => LiveSnapshot<ListPage<Item>>;
 }
@@ -130,7 +130,16 @@ export class PagedList<Item> implements LiveList<Item> {
   };
 
   readonly subscribe = (listener: (snapshot: LiveListState<Item>) => void): (() => void) => {
-    const stop = this.#listeners.add(() => listener(this.#state));
+    const owner = this.#getQuery(this.#request).findOwner();
+    return subscribeInStream(
+      owner,
+      (notify) => this.#addListener(notify),
+      () => listener(this.#state),
+    );
+  };
+
+  #addListener(listener: () => void): () => void {
+    const stop = this.#listeners.add(listener);
     this.#stopGuessing ??= this.#getQuery(this.#request).addList(this.#addGuess);
     this.#update();
     return () => {
@@ -142,7 +151,7 @@ export class PagedList<Item> implements LiveList<Item> {
       }
       this.#update();
     };
-  };
+  }
 
   readonly #loadMore = (): void => {
     if (!this.#state.hasMore || this.#more !== 'idle' || this.#probeError) return;
@@ -234,7 +243,7 @@ export class PagedList<Item> implements LiveList<Item> {
       if (!this.#subscriptions.has(page))
         this.#subscriptions.set(
           page,
-          page.query.subscribe(() => this.#update()),
+          runOutsideStream(() => page.query.subscribe(() => this.#update())),
         );
     for (const [page, unsubscribe] of this.#subscriptions) {
       if (needed.has(page)) continue;

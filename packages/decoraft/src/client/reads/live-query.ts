@@ -1,4 +1,13 @@
-import { type DecoraftError, Listeners } from '../../base/index.js';
+import {
+  type DecoraftError,
+  findStreamScope,
+  Listeners,
+  onAbort,
+  runInStreamScope,
+  runOutsideStream,
+  type StreamScope,
+  waitForItem,
+} from '../../base/index.js';
 import { Guess, type OptimisticListener } from './guess.js';
 
 /**
@@ -21,6 +30,9 @@ export type LiveSnapshot<Value> =
  *
  * A loop receives the current value and then the newest one after each change. It throws if the query fails,
  * and ends when the connection is closed or the client's `signal` aborts.
+ *
+ * Without a `signal`, a subscriber or loop that a streaming method of a service starts ends with that call, and
+ * the loop throws `Cancelled`. Other subscribers continue.
  */
 export interface LiveQuery<Value> extends AsyncIterable<Value> {
   /** The last known value; `undefined` while `loading` or `failed`. Reading it does not start the query. */
@@ -59,6 +71,8 @@ export interface RunningQuery {
 
 /** Connects a {@link LiveStore} to its node. */
 export interface LiveSource extends RunningQuery {
+  /** Whether the call has a signal of its own. */
+  readonly hasSignal: boolean;
   start(): void;
   /** Returns a number that changes with the user or the cluster. */
   getGeneration(): number;
@@ -69,6 +83,24 @@ export interface LiveSource extends RunningQuery {
 }
 
 type Snapshot = LiveSnapshot<unknown>;
+
+/**
+ * Adds a listener until `owner` ends. Returns a function that removes it earlier. The query itself is not part of
+ * the stream, because other callers share it.
+ */
+export function subscribeInStream(
+  owner: StreamScope | undefined,
+  add: (listener: () => void) => () => void,
+  listener: () => void,
+): () => void {
+  const remove = runOutsideStream(() => add(() => runInStreamScope(owner, listener)));
+  const unsubscribe = (): void => runOutsideStream(remove);
+  const stopWatching = onAbort(owner?.signal, unsubscribe);
+  return () => {
+    stopWatching();
+    unsubscribe();
+  };
+}
 
 /** Holds the result of one live query and notifies its subscribers. */
 export class LiveStore implements LiveQuery<unknown> {
@@ -104,9 +136,21 @@ export class LiveStore implements LiveQuery<unknown> {
     return this.#snapshot;
   };
 
-  readonly subscribe = (listener: (snapshot: Snapshot) => void): (() => void) => {
+  readonly subscribe = (listener: (snapshot: Snapshot) => void): (() => void) =>
+    subscribeInStream(
+      this.findOwner(),
+      (notify) => this.#addListener(notify),
+      () => listener(this.getSnapshot()),
+    );
+
+  /** Returns the stream with which a subscriber that is added now must end. */
+  findOwner(): StreamScope | undefined {
+    return this.#source.hasSignal ? undefined : findStreamScope();
+  }
+
+  #addListener(listener: () => void): () => void {
     this.#dropOutdated();
-    const stop = this.#listeners.add(() => listener(this.getSnapshot()));
+    const stop = this.#listeners.add(listener);
     if (this.#listeners.size === 1) this.#source.start();
     return () => {
       const wasRunning = this.#listeners.size > 0;
@@ -119,7 +163,7 @@ export class LiveStore implements LiveQuery<unknown> {
       this.#snapshot = this.#confirmed;
       this.markStale();
     };
-  };
+  }
 
   optimistic(command: Promise<unknown>, update: (value: unknown) => unknown): void {
     this.#source.updateLists(command, update);
@@ -145,12 +189,15 @@ export class LiveStore implements LiveQuery<unknown> {
   [Symbol.asyncIterator](): AsyncIterator<unknown, undefined> {
     const waiting: (() => void)[] = [];
     const wake = (): void => waiting.splice(0).forEach((resolve) => resolve());
+    const ownerEnded = this.findOwner()?.signal;
     const unsubscribe = this.subscribe(wake);
+    const stopWatching = onAbort(ownerEnded, wake);
     let last: Snapshot | undefined;
     let isDone = false;
     const end = (): IteratorReturnResult<undefined> => {
       isDone = true;
       unsubscribe();
+      stopWatching();
       wake();
       return { done: true, value: undefined };
     };
@@ -159,12 +206,14 @@ export class LiveStore implements LiveQuery<unknown> {
         for (;;) {
           if (isDone || this.#end) return end();
           const snapshot = this.#snapshot;
-          if (snapshot.error) {
+          // A normal end would run the code after a loop such as `if (order.isPaid) break`.
+          const error: unknown = ownerEnded?.reason ?? snapshot.error;
+          if (error) {
             end();
-            throw snapshot.error;
+            throw error;
           }
           if (snapshot.status === 'live' && snapshot !== last) return { value: (last = snapshot).value };
-          await new Promise<void>((resolve) => waiting.push(resolve));
+          await waitForItem(new Promise<void>((resolve) => waiting.push(resolve)));
         }
       },
       return: async () => end(),

@@ -194,6 +194,7 @@ export class Pass {
   #heldBytes = 0;
   #releaseSeat: (() => void) | undefined;
   #hasEnded = false;
+  #isIdle = false;
 
   constructor(gate: Gate, caller: AuthenticatedCaller | undefined, isActing = false) {
     this.#gate = gate;
@@ -273,12 +274,20 @@ export class Pass {
     this.#count(-bytes);
   }
 
+  /** An idle request does not count towards the quota `calls`. Its memory still counts. */
+  setIdle(isIdle: boolean): void {
+    if (this.#hasEnded || isIdle === this.#isIdle) return;
+    this.#isIdle = isIdle;
+    if (isIdle) this.account?.release('calls');
+    else this.account?.add('calls');
+  }
+
   /** Must be called once. */
   end(): void {
     this.release(this.#heldBytes);
     this.#hasEnded = true;
     this.#releaseSeat?.();
-    this.account?.release('calls');
+    if (!this.#isIdle) this.account?.release('calls');
   }
 
   #count(bytes: number): void {

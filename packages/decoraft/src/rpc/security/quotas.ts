@@ -254,6 +254,11 @@ export class Account {
     this.#held.set(resource, counted + amount);
   }
 
+  /** Counts a resource that cannot be refused, until {@link release}. */
+  add(resource: Resource): void {
+    this.#held.set(resource, this.getHeld(resource) + 1);
+  }
+
   getHeld(resource: Resource): number {
     return this.#held.get(resource) ?? 0;
   }

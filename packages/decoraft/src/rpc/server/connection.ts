@@ -7,6 +7,7 @@ import {
   getErrorMessageWithoutCode,
   type Logger,
   MalformedBytes,
+  runOutsideStream,
   type Timer,
   WaitQueue,
 } from '../../base/index.js';
@@ -211,6 +212,11 @@ export class ServerConnection implements ConnectionEvents {
   }
 
   message(message: Uint8Array): void {
+    // A client in this process delivers its messages in its own context.
+    runOutsideStream(() => this.#receive(message));
+  }
+
+  #receive(message: Uint8Array): void {
     if (this.#hasEnded) return;
     this.#keepAlive?.recordActivity();
     try {

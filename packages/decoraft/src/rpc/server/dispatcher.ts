@@ -12,7 +12,9 @@ import {
   type Logger,
   MalformedBytes,
   type Principal,
+  runInStreamScope,
   runWithoutContext,
+  StreamScope,
   type TryAcquireOptions,
 } from '../../base/index.js';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
@@ -20,7 +22,13 @@ import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { findWorkRefusal, type Gate, type Pass, type Visitor } from '../security/gate.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
-import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
+import {
+  type CallContext,
+  type Caller,
+  type ConnectionInfo,
+  isBuiltInService,
+  type Method,
+} from '../service.js';
 import { createNoTimeError, type WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
@@ -286,11 +294,17 @@ export class Dispatcher {
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
-    const open: ActiveStream = { call, serviceId: service, fullName, items };
+    // Built-in streams open no subscriptions, and on Node 20 a context slows down all promises of the process.
+    const scope = isBuiltInService(registered.service)
+      ? undefined
+      : new StreamScope(fullName, (isIdle) => call.pass.setIdle(isIdle));
+    const open: ActiveStream = { call, serviceId: service, fullName, items, scope };
     this.#streams.set(requestId, open);
     this.#streamCount += 1;
     this.#deadlines.note(call.deadlineMs);
-    void this.#callHandler(registered, call, () => this.#run(frame, open, method, release));
+    void this.#callHandler(registered, call, () =>
+      runInStreamScope(scope, () => this.#run(frame, open, method, release)),
+    );
     if (runsApplicationCode(registered)) this.#scope.scheduler.followMicrotasks();
   }
 
@@ -314,11 +328,14 @@ export class Dispatcher {
       });
     // A request that has ended before its turn needs no further response.
     await (call.pass.isActing ? this.#runInTurn(requestId, call, run).catch(() => undefined) : run());
+    open.scope?.end();
     open.items?.close();
-    release();
-    this.#streamCount -= 1;
     if (this.#streams.get(requestId) === open) this.#streams.delete(requestId);
     this.#maybeIdle();
+    // A generator that was stopped at a `yield` still runs its `finally` blocks.
+    if (open.stream?.closing) await open.stream.closing;
+    release();
+    this.#streamCount -= 1;
   }
 
   /**
@@ -478,6 +495,7 @@ export class Dispatcher {
     open?.call.abort(reason);
     open?.items?.abort(reason);
     open?.stream?.stop();
+    open?.scope?.end();
     this.#maybeIdle();
   }
 

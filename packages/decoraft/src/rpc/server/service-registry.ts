@@ -359,10 +359,19 @@ async function callUnary(handler: ServerHandler, request: ServerRequest): Promis
   throw createWrongKindError(request, response);
 }
 
-async function* callStream(handler: ServerHandler, request: ServerRequest): AsyncIterable<Uint8Array> {
-  const response = await handler(request);
-  if (response.kind !== 'stream') throw createWrongKindError(request, response);
-  yield* response.items;
+/** Not a generator: its `return` would wait for the next item before it reached the handler's iterator. */
+function callStream(handler: ServerHandler, request: ServerRequest): AsyncIterable<Uint8Array> {
+  const open = async (): Promise<AsyncIterator<Uint8Array>> => {
+    const response = await handler(request);
+    if (response.kind !== 'stream') throw createWrongKindError(request, response);
+    return response.items[Symbol.asyncIterator]();
+  };
+  let opened: ReturnType<typeof open> | undefined;
+  const iterator: AsyncIterator<Uint8Array> = {
+    next: async () => (await (opened ??= open())).next(),
+    return: async () => (await opened)?.return?.() ?? { done: true, value: undefined },
+  };
+  return { [Symbol.asyncIterator]: () => iterator };
 }
 
 function getItems({ method, payloads, service }: ServerRequest): AsyncIterable<Uint8Array> {

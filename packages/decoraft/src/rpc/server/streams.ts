@@ -1,4 +1,10 @@
-import { captureContext, DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
+import {
+  captureContext,
+  DecoraftError,
+  MalformedBytes,
+  type StreamScope,
+  unreachable,
+} from '../../base/index.js';
 import type { RequestFrame } from '../frames.js';
 import type { Method } from '../service.js';
 import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js';
@@ -110,7 +116,12 @@ class ResponseStream {
     this.#sender = new StreamSender(creditBytes, port);
   }
 
-  /** Runs the handler and sends all items. Resolves when the handler has finished. Never rejects. */
+  /** See {@link StreamSender.closing}. */
+  get closing(): Promise<void> | undefined {
+    return this.#sender.closing;
+  }
+
+  /** Runs the handler and sends all items. Resolves like {@link StreamSender.run}. Never rejects. */
   async run(handle: () => AsyncIterable<Uint8Array>): Promise<void> {
     try {
       await this.#sender.run(handle);
@@ -137,6 +148,8 @@ export interface ActiveStream {
   readonly serviceId: number;
   readonly fullName: string;
   readonly items: IncomingRequestStream | undefined;
+  /** Ends the subscriptions and live queries of the handler. */
+  readonly scope: StreamScope | undefined;
   /** Set if the handler returns a stream. */
   stream?: ResponseStream;
 }
