@@ -259,13 +259,12 @@ describe.each(transports)('request items $name', ({ create }) => {
     const rig = await Rig.start([...methods, echo], { transport: create() });
     const failing = async function* () {
       yield bytes(1);
+      // A busy server may otherwise cancel a handler before it has started to read.
+      await until(() => seen.read === 2);
       throw new Error('the file cannot be read');
     };
-    for (const call of [
-      rig.clientStream('read', failing()),
-      collect(rig.bidirectionalStream('talk', failing())),
-    ]) {
-      const error = await rejection(call);
+    const calls = [rig.clientStream('read', failing()), collect(rig.bidirectionalStream('talk', failing()))];
+    for (const error of await Promise.all(calls.map((call) => rejection(call)))) {
       expect(error).toBeInstanceOf(DecoraftError);
       expect(error).toMatchObject({
         code: 'Cancelled',
