@@ -44,7 +44,7 @@ export class Rig implements AsyncDisposable {
   connect(): Promise<Cluster> {
     return connect(
       this.nodes.map(({ address }) => address),
-      { onSessionExpired: 'renew', secret: process.env['DECORAFT_SECRET'] },
+      { secret: process.env['DECORAFT_SECRET'] },
     );
   }
 

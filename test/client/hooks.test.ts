@@ -64,7 +64,6 @@ it('useEvent repeats a subscription whose token was refused', async () => {
   const hook = renderHook(() => useEvent(notes.onAdded, () => undefined), undefined);
   await cluster.until('the refusal', () => hook.current?.code === 'Unauthenticated');
   setUser('ada');
-  // The hook waits in real time.
-  await expect.poll(() => cluster.pass(500).then(() => hook.current)).toBeUndefined();
+  await cluster.until('the hook has subscribed', () => hook.current === undefined);
   expect(resets).toEqual([]);
 });

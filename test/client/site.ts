@@ -103,10 +103,7 @@ export async function startSite(kind: keyof typeof TOKENS = 'opaque', options: C
   };
   const link = new Link(cluster);
   const addresses = ['ws://one', 'ws://two', 'ws://three'];
-  const page = await cluster.connect(
-    { token, transport: link, onSessionExpired: 'renew', ...options },
-    addresses,
-  );
+  const page = await cluster.connect({ token, transport: link, ...options }, addresses);
   const resets: string[] = [];
   page.on('reset', ({ reason }) => resets.push(reason));
   const connectAs = (user: string) => cluster.connect({ token: () => issue(user) }, [cluster.address('a')]);

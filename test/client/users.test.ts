@@ -145,13 +145,11 @@ it('a lock that waits between two attempts is not taken for the next user', asyn
   expect(await cluster.during(acquiring)).toMatchObject({ data: { reset: 'userChanged' } });
 });
 
-it("with onSessionExpired 'fail', the next user must renew the session", async () => {
-  const { cluster, notes, page, setUser } = await startSite('opaque', { onSessionExpired: 'fail' });
+it("the next user's first command opens a session", async () => {
+  const { cluster, notes, page, setUser } = await startSite();
   await cluster.during(notes.add('piano'));
   setUser('bob');
   await cluster.during(page.refreshToken());
-  await expect(notes.add('drums')).rejects.toThrow('renewSession()');
-  await cluster.during(page.renewSession());
   expect(await cluster.during(notes.add('drums'))).toBe('bob');
 });
 

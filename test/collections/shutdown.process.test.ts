@@ -25,7 +25,7 @@ it.each([1, 3])(
     for (const node of nodes) node.start();
     await Promise.all(nodes.map((node) => node.whenReady()));
     const [app] = nodes as [NodeProcess];
-    await using cluster = await connect(Object.values(peers), { onSessionExpired: 'renew' });
+    await using cluster = await connect(Object.values(peers));
     const [cron, mail] = [new Cron(cluster, 'cron'), new Queue(cluster, 'queues', 'mail')];
 
     const { id } = await mail.enqueue('Ada', { keepResult: true });

@@ -187,27 +187,24 @@ describe('without a cluster', () => {
   });
 });
 
-it.each(['renew', 'fail'] as const)(
-  'consume outlasts several expired sessions with onSessionExpired: %s',
-  async (onSessionExpired) => {
-    const handler = vi.fn();
-    const links = new FaultyLinks(cluster.network, cluster.clock);
-    const worker = await connect({ onSessionExpired, sessionTimeoutMs: 5_000, transport: links });
-    const expired = vi.fn();
-    worker.on('sessionExpired', expired);
-    const working = new Queue(worker, 'queues', 'mail').consume(handler);
-    for (const outage of [1, 2, 3]) {
-      await cluster.pass(3_000);
-      links.silence(...NODES.map((id) => cluster.address(id)));
-      await cluster.pass(8_000);
-      links.heal();
-      await cluster.until('the session has ended', () => expired.mock.calls.length === outage);
-    }
-    await cluster.during(queue.enqueue('Ada'));
-    await cluster.until('the item is handled', () => handler.mock.calls[0]);
-    await cluster.during(Promise.all([worker.drain(), working]));
-  },
-);
+it('consume outlasts several expired sessions', async () => {
+  const handler = vi.fn();
+  const links = new FaultyLinks(cluster.network, cluster.clock);
+  const worker = await connect({ sessionTimeoutMs: 5_000, transport: links });
+  const expired = vi.fn();
+  worker.on('sessionExpired', expired);
+  const working = new Queue(worker, 'queues', 'mail').consume(handler);
+  for (const outage of [1, 2, 3]) {
+    await cluster.pass(3_000);
+    links.silence(...NODES.map((id) => cluster.address(id)));
+    await cluster.pass(8_000);
+    links.heal();
+    await cluster.until('the session has ended', () => expired.mock.calls.length === outage);
+  }
+  await cluster.during(queue.enqueue('Ada'));
+  await cluster.until('the item is handled', () => handler.mock.calls[0]);
+  await cluster.during(Promise.all([worker.drain(), working]));
+});
 
 it('an onFailed that throws neither stops the worker nor keeps the item', async () => {
   const fail = (): never => {

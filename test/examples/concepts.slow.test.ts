@@ -62,6 +62,7 @@ it('a callback receives events until it unsubscribes', async () => {
   const stop = await visits.onChanged((count) => show(count));
   await visits.add(1);
   await expect.poll(() => show.mock.calls).toEqual([[1]]);
+  stop.onGap(async () => show(await visits.current()));
   await stop();
   const reason = await stop.ended; // an error, or undefined if you have unsubscribed
   expect(reason).toBeUndefined();
@@ -90,7 +91,7 @@ it('a live query reports its status and value', async () => {
 });
 
 async function openClient() {
-  const cluster = await connect(addresses, { onSessionExpired: 'renew' });
+  const cluster = await connect(addresses);
   onTestFinished(() => cluster.close());
   return { cluster, visits: new CounterClient(cluster, 'visits') };
 }

@@ -12,7 +12,6 @@ const VISIBILITY_MS = 3_000;
 const cluster = await connect(JSON.parse(addresses) as string[], {
   connectTimeoutMs: 30_000,
   sessionTimeoutMs: 5_000,
-  onSessionExpired: 'renew',
 });
 const tasks = new Queue<Task>(cluster, 'queues', TASKS);
 const results = createAppClient(cluster).results.with({ timeoutMs: 30_000 });

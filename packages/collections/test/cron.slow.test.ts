@@ -55,7 +55,6 @@ it.each(seeds(2))(
       },
       lastRound: async ({ client, name }) => {
         if (name !== 'client-1') return;
-        await client.renewSession();
         scheduleAll(client, { isKilled: false });
         await sleep(25_000);
         const cron = new Cron(client, 'cron');

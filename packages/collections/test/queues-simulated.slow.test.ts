@@ -33,7 +33,6 @@ async function useQueue({ client, name, random, record, round, sleep }: Workload
 
 /** Receives and acknowledges all remaining items, including those that other clients hold. */
 async function empty({ client, record }: WorkloadContext): Promise<void> {
-  await client.renewSession();
   const queue = new Queue<string>(client, 'queues', 'tasks');
   for (;;) {
     const deliveries = await queue.receive({ max: 100, visibilityMs: 60_000, waitMs: 6_000 });

@@ -46,7 +46,6 @@ export async function openConnection(enteredToken: string | null): Promise<Conne
   const cluster = await connect([ADDRESS], {
     token,
     transport,
-    onSessionExpired: 'renew',
     reservedSession: true,
     metadata: OPERATOR_METADATA,
   });

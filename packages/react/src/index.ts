@@ -154,28 +154,42 @@ export function useCommand<Args extends readonly unknown[], Result>(
   return { run, isPending: pending > 0, error };
 }
 
+export interface EventOptions {
+  /**
+   * Called once the client has subscribed again after events may have been missed, for example while a laptop slept.
+   * Without it, such a gap causes a warning.
+   */
+  readonly onGap?: (cause: DecoraftError) => unknown;
+}
+
 /**
  * Calls a listener with each event while the component is mounted: `useEvent(boards.onMoved, id, listener)`.
- * A new listener keeps the subscription, and components share equal ones. After an expired session, a
- * temporary error, or a change of the user or the cluster, it subscribes again; events in between are lost.
+ * A new listener keeps the subscription, and components share equal ones. After a change of the user, the
+ * component subscribes as the new user.
  *
+ * @param args The arguments of the event, the listener, and optionally {@link EventOptions}.
  * @returns The error that has prevented or ended the subscription, until it has succeeded.
  */
 export function useEvent<Args extends readonly unknown[]>(
   event: Method<Args, Unsubscribe>,
-  ...args: Args
+  ...args: NoInfer<Args> | [...NoInfer<Args>, EventOptions]
 ): DecoraftError | undefined {
   const [error, setError] = useState<DecoraftError>();
-  const listener = useLatest(args.at(-1) as (value: unknown) => void);
-  const parameters = args.slice(0, -1);
+  const listenerIndex = args.length - (typeof args.at(-1) === 'function' ? 1 : 2);
+  const listener = useLatest(args[listenerIndex] as (value: unknown) => void);
+  const options = (args[listenerIndex + 1] ?? {}) as EventOptions;
+  const onGap = useLatest(options.onGap);
+  const handlesGaps = options.onGap !== undefined;
+  const parameters = args.slice(0, listenerIndex);
   const key = JSON.stringify(parameters, toComparable);
   useEffect(
     () =>
       joinEvent(event as never, parameters, key, {
         onEvent: (value) => listener.current(value),
+        onGap: handlesGaps ? (cause) => onGap.current?.(cause) : undefined,
         onError: setError,
       }),
-    [event, key],
+    [event, key, handlesGaps],
   );
   return error;
 }

@@ -1,12 +1,10 @@
-import { DecoraftError, type Unsubscribe } from 'decoraft/client';
+import { DecoraftError, findCluster, type Unsubscribe } from 'decoraft/client';
 import { onReset } from './cluster-events.js';
-
-const MIN_RETRY_MS = 500;
-const MAX_RETRY_MS = 10_000;
 
 /** A mounted component that listens to an event. */
 interface Member {
   readonly onEvent: (value: unknown) => unknown;
+  readonly onGap: ((cause: DecoraftError) => unknown) | undefined;
   readonly onError: (error: DecoraftError | undefined) => void;
 }
 
@@ -38,95 +36,108 @@ export function joinEvent(
 
 type Subscribe = (listener: (value: unknown) => unknown) => Promise<Unsubscribe>;
 
+/** The connection restores the subscription. This class only starts it, and again for each new user. */
 class SharedEvent {
+  readonly #event: EventMethod;
   readonly #subscribe: Subscribe;
   /** Makes later components start a subscription of their own. */
   readonly #forget: () => void;
-  readonly #members = new Set<Member>();
+  /** Each with the function that removes its listener for gaps. */
+  readonly #members = new Map<Member, (() => void) | undefined>();
+  readonly #removeResetListener: () => void;
   #error: DecoraftError | undefined;
   #unsubscribe: Unsubscribe | undefined;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #retryMs = MIN_RETRY_MS;
+  /** Repeats the first attempt after a temporary error. */
+  #retries: { withdraw(): void } | undefined;
+  /** Whether the subscription has ended, or has failed with a permanent error. */
+  #hasEnded = false;
   #isStopped = false;
-  /** Whether the last attempt has failed, and no other is running. */
-  #hasFailed = false;
-  /** Whether the connection was reset since the last attempt began. */
-  #wasReset = false;
-  readonly #removeResetListener: () => void;
 
   constructor(event: EventMethod, subscribe: Subscribe, forget: () => void) {
+    this.#event = event;
     this.#subscribe = subscribe;
     this.#forget = forget;
     // The next user may have the permission that the former one lacked.
     this.#removeResetListener = onReset(event, () => {
-      this.#wasReset = true;
-      if (this.#hasFailed) this.#start();
+      if (this.#hasEnded) this.#start();
     });
     this.#start();
   }
 
   add(member: Member): () => void {
-    this.#members.add(member);
+    this.#listenForGaps(member);
     member.onError(this.#error);
     return () => {
+      this.#members.get(member)?.();
       this.#members.delete(member);
       // Another component may take over in the same commit, as in `StrictMode`.
       if (this.#members.size === 0) queueMicrotask(() => this.#members.size === 0 && this.#stop());
     };
   }
 
-  #start(): void {
-    clearTimeout(this.#timer);
-    this.#hasFailed = false;
-    this.#wasReset = false;
-    this.#follow().catch((thrown: unknown) => {
-      if (this.#wasReset && !this.#isStopped) return this.#start();
-      const error = DecoraftError.from(thrown);
-      this.#hasFailed = true;
-      this.#setError(error);
-      if (this.#isStopped || !isTemporary(error)) return this.#forget();
-      this.#timer = setTimeout(() => this.#start(), this.#retryMs);
-      this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
-    });
+  #listenForGaps(member: Member): void {
+    this.#members.set(member, member.onGap && this.#unsubscribe?.onGap(member.onGap));
   }
 
-  async #follow(): Promise<void> {
+  #start(): void {
+    this.#hasEnded = false;
+    this.#attempt().catch((thrown: unknown) => this.#retry(DecoraftError.from(thrown)));
+  }
+
+  #retry(error: DecoraftError): void {
+    const cluster = findCluster(this.#event);
+    if (!cluster || this.#isStopped) return this.#handleEnd(error);
+    const retries = cluster.declare({
+      what: 'useEvent',
+      restore: (signal) => this.#attempt(signal),
+      onEnd: (reason) => this.#handleEnd(reason),
+    });
+    this.#retries = retries;
+    retries.restore(error);
+  }
+
+  /** @param signal Aborts when this attempt is no longer needed. */
+  async #attempt(signal?: AbortSignal): Promise<void> {
     // The client logs a rejection. A member that throws does not affect the others.
     const deliver = (value: unknown): unknown =>
-      Promise.all(Array.from(this.#members, async ({ onEvent }) => onEvent(value)));
-    this.#unsubscribe = await this.#subscribe(deliver);
-    if (this.#isStopped) return this.#stop();
-    this.#retryMs = MIN_RETRY_MS;
+      Promise.all(Array.from(this.#members.keys(), async ({ onEvent }) => onEvent(value)));
+    const unsubscribe = await this.#subscribe(deliver).catch((thrown: unknown) => {
+      const error = DecoraftError.from(thrown);
+      if (!signal?.aborted && !isUserChange(error)) this.#setError(error);
+      throw error;
+    });
+    if (this.#isStopped || signal?.aborted) return unsubscribe();
+    this.#retries?.withdraw();
+    this.#unsubscribe = unsubscribe;
+    for (const member of this.#members.keys()) this.#listenForGaps(member);
     this.#setError(undefined);
-    for await (const status of this.#unsubscribe.statusChanges()) {
-      if (status.kind !== 'ended' || !status.reason || this.#isStopped) continue;
-      if (isExpiry(status.reason)) return this.#start();
-      throw status.reason;
-    }
+    void unsubscribe.ended.then((reason) => this.#handleEnd(reason));
+  }
+
+  #handleEnd(reason: DecoraftError | undefined): void {
+    this.#hasEnded = true;
+    this.#unsubscribe = undefined;
+    if (this.#isStopped) return;
+    if (isUserChange(reason)) return this.#start();
+    if (reason) this.#setError(reason);
+    this.#forget();
   }
 
   #setError(error: DecoraftError | undefined): void {
     if (error === this.#error) return;
     this.#error = error;
-    for (const { onError } of this.#members) onError(error);
+    for (const { onError } of this.#members.keys()) onError(error);
   }
 
   #stop(): void {
     this.#isStopped = true;
     this.#removeResetListener();
     this.#forget();
-    clearTimeout(this.#timer);
+    this.#retries?.withdraw();
     this.#unsubscribe?.().catch(() => undefined);
   }
 }
 
-function isTemporary(error: DecoraftError): boolean {
-  // After a refused token, the client tries the next one by itself.
-  if (isExpiry(error) || Object(error.data).isTokenRefused) return true;
-  return ['try later', 'may have happened'].includes(error.nextStep);
-}
-
-/** Whether the session has ended, by its timeout or by a reset of the connection. */
-function isExpiry({ code, data }: DecoraftError): boolean {
-  return code === 'SessionExpired' || Object(data).reset !== undefined;
+function isUserChange(error: DecoraftError | undefined): boolean {
+  return Object(error?.data).reset === 'userChanged';
 }

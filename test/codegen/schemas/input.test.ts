@@ -146,7 +146,7 @@ describe('three nodes', () => {
   it('return the first reply to a retry, although the schema would refuse it now', async () => {
     const links = new FaultyLinks(cluster.network, cluster.clock);
     const client = await cluster.connect({ transport: links });
-    await cluster.during(client.renewSession());
+    await cluster.during(client.root.commands.openSession());
     const cutOff = new AccountsClient(client, 'accounts');
     const leader = cluster.address(await cluster.leader());
     probing.validate = (value) => {
@@ -178,7 +178,7 @@ describe('a node with authentication', () => {
     const token = await cluster.createToken('ada', ...roles);
     const { client } = await cluster.connect({ token });
     // A refused command that has travelled with the opening of its session is sent, and checked, again.
-    await client.renewSession();
+    await client.root.commands.openSession();
     return { accounts: new AccountsClient(client, 'accounts'), mailer: new MailerClient(client, 'mailer') };
   };
 

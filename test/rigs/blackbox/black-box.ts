@@ -72,7 +72,6 @@ export async function runBlackBox(options: BlackBoxOptions): Promise<BlackBoxRep
       const described = members.map((name, number) => ({
         name,
         routes: network.getRoutes(name),
-        renewsByHand: number % 2 === 0,
         sessionTimeoutMs: SESSION_TIMEOUTS_MS[number % SESSION_TIMEOUTS_MS.length] ?? 30_000,
       }));
       const historyPath = paths[group] ?? '';

@@ -93,7 +93,7 @@ export class World {
   /** Returns a new client, which stands for a process. */
   async connect(options) {
     await this.#once('node', () => this.startNode().then(() => this.defer(() => this.stopNode())));
-    const defaults = { onSessionExpired: 'renew', logger: { ...noopLogger } };
+    const defaults = { logger: { ...noopLogger } };
     const cluster = await connect([await this.getAddress('node')], { ...defaults, ...options });
     this.defer(() => cluster.close());
     return cluster;

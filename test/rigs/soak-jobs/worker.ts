@@ -30,7 +30,6 @@ endWithParent();
 const cluster = await connect(Object.values(JSON.parse(peersAsJson) as Routes), {
   transport: rewired(routes),
   sessionTimeoutMs: SESSION_TIMEOUT_MS,
-  onSessionExpired: 'renew',
   connectTimeoutMs: 120_000,
 });
 const work = new Queue<string>(cluster, 'queues', QUEUES[0]);

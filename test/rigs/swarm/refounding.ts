@@ -97,7 +97,6 @@ function createWorkload(onServed: () => void): Workload {
       check((value ?? name) === name, FACT, `${name} has received ${what} of ${value}`);
     const ledger = call(client, 'ledger');
     try {
-      await client.renewSession();
       if (!isListening)
         await ledger.listen('onKey', (event) => checkOwn((event as KeyEvent).value, 'an event'), name);
       isListening = true;
@@ -106,7 +105,6 @@ function createWorkload(onServed: () => void): Workload {
       onServed();
     } catch (thrown) {
       if (!hasCode(thrown, 'ClusterMismatch', 'SessionExpired')) throw thrown;
-      isListening = false;
     }
   };
 }

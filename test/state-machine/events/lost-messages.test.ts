@@ -20,7 +20,6 @@ function createClientWithSmallWindow(cluster: VirtualCluster, transport: Dialer)
     random,
     logger: noopLogger,
     sessionTimeoutMs: 30_000,
-    onSessionExpired: 'fail',
     window: DEFAULT_WINDOW,
     interceptors: [],
     keepsStandbys: false,

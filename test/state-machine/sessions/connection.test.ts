@@ -445,7 +445,6 @@ describe('an invalid option', () => {
     ['metadata', { metadata: { Token: 'x' } }],
     ['metadata', { metadata: { token: 1 } }],
     ['signal', { signal: {} }],
-    ['onSessionExpired', { onSessionExpired: 'panic' }],
     ['sessionTimeoutMs', { sessionTimeoutMs: '30000' }],
     ['group', { group: '' }],
     ['group', { group: null }],

@@ -1,5 +1,4 @@
 import type { Cluster, DecoraftError } from 'decoraft/client';
-import type { OnSessionExpired } from 'decoraft/internal/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
@@ -29,15 +28,12 @@ const getOutcome = (work: Promise<unknown>): Promise<unknown> =>
 const EXPIRED = { code: 'SessionExpired', data: { mayHaveHappened: false } };
 
 /** A client whose connections can be broken, and all its session events. */
-async function connect(
-  onSessionExpired?: OnSessionExpired,
-): Promise<{ client: Cluster; counter: CounterClient; notifications: number[] }> {
+async function connect(): Promise<{ client: Cluster; counter: CounterClient; notifications: number[] }> {
   const dial: typeof cluster.network.dial = (address, events, options) =>
     isCut ? Promise.reject(new Error('cut off')) : cluster.network.dial(address, events, options);
   const client = await cluster.connect({
     sessionTimeoutMs: 5_000,
     transport: { dial },
-    ...(onSessionExpired && { onSessionExpired }),
   });
   const notifications: number[] = [];
   client.on('sessionExpired', ({ session }) => notifications.push(session));
@@ -56,29 +52,20 @@ async function silence(): Promise<void> {
 }
 
 describe('an expired session', () => {
-  it('ends, is reported once, and fails every call until a new one is requested', async () => {
-    const { client, counter, notifications } = await connect();
-    const stop = await cluster.during(counter.onChanged(() => undefined));
+  it('fails the command that was made in it, and is reported once', async () => {
+    const { counter, notifications } = await connect();
     await cluster.during(counter.add(1));
     await silence();
-    const [ended, added] = await cluster.during(Promise.all([stop.ended, getOutcome(counter.add(1))]));
-    expect(ended?.code).toBe('SessionExpired');
-    expect(added).toEqual(EXPIRED);
     expect(await cluster.during(getOutcome(counter.add(1)))).toEqual(EXPIRED);
-    expect(await cluster.during(getOutcome(counter.onChanged(() => undefined)))).toEqual(EXPIRED);
-    expect(await cluster.during(counter.current())).toBe(1);
-    await cluster.during(client.renewSession());
-    const seen: number[] = [];
-    await cluster.during(counter.onChanged((value) => seen.push(value)));
     expect(await cluster.during(counter.add(1))).toBe(2);
-    await cluster.until('the event of the new session', () => seen.length > 0);
-    expect(seen).toEqual([2]);
     expect(notifications).toHaveLength(1);
   });
 
-  it('is replaced by the next call if configured, and is still reported', async () => {
-    const { counter, notifications } = await connect('renew');
+  it('is replaced each time, with one gap for a callback', async () => {
+    const { counter, notifications } = await connect();
     const stop = await cluster.during(counter.onChanged(() => undefined));
+    const gaps: string[] = [];
+    stop.onGap(({ code }) => gaps.push(code));
     await cluster.during(counter.add(1));
     for (let round = 2; round < 5; round++) {
       await silence();
@@ -91,7 +78,7 @@ describe('an expired session', () => {
       const now = (await cluster.during(counter.with({ consistency: 'linearizable' }).current())) - round + 1;
       await cluster.during(counter.add(1 - now));
     }
-    expect((await stop.ended)?.code).toBe('SessionExpired');
+    expect(gaps).toEqual(['SessionExpired', 'SessionExpired', 'SessionExpired']);
     expect(new Set(notifications).size).toBe(3);
     expect(notifications).toHaveLength(3);
   });
@@ -118,19 +105,13 @@ describe('an expired session', () => {
 });
 
 describe('an active session', () => {
-  it('is not reported as expired, and is unchanged by renewSession()', async () => {
-    const { client, counter, notifications } = await connect();
+  it('is not reported as expired', async () => {
+    const { counter, notifications } = await connect();
     expect(await cluster.during(counter.add(1))).toBe(1);
     const stop = await cluster.during(counter.onChanged(() => undefined));
-    await cluster.during(client.renewSession());
     await cluster.pass(30_000);
     expect(await cluster.during(counter.add(1))).toBe(2);
     expect(await Promise.race([stop.ended, Promise.resolve('goes on')])).toBe('goes on');
     expect(notifications).toEqual([]);
   });
-});
-
-it('the option for expired sessions accepts only two values', async () => {
-  const connecting = cluster.connect({ onSessionExpired: 'retry' as OnSessionExpired });
-  await expect(connecting).rejects.toThrow("onSessionExpired must be 'fail' or 'renew', got 'retry'");
 });

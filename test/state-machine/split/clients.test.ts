@@ -52,22 +52,20 @@ describe('a client of a split group', () => {
 
   it('loses and renews its session in all parts together', async () => {
     cluster = await SplitCluster.create();
-    const { chat, rooms } = await cluster.connectToRooms();
+    const { rooms } = await cluster.connectToRooms();
     await cluster.split();
     const room = rooms.get(MOVES);
-    const { ended } = await cluster.during(room.onPosted(() => undefined));
+    const posted: unknown[] = [];
+    const stop = await cluster.during(room.onPosted((text) => posted.push(text)));
+    const gap = new Promise((resolve) => stop.onGap(resolve));
     await cluster.during(room.enter());
     const root = cluster.getLeader('chat');
     const sessions = Array.from(root.replica.sessions.alive(), ({ id }) => id);
     await cluster.during(root.proposer.proposeOwn({ kind: 'expire-sessions', sessions }));
-    expect(await cluster.during(ended)).toMatchObject({ code: 'SessionExpired' });
-    for (const key of [STAYS, MOVES])
-      await expect(cluster.during(rooms.get(key).post('late'))).rejects.toMatchObject({
-        code: 'SessionExpired',
-      });
-    await cluster.during(chat.renewSession());
-    await cluster.during(room.post('again'));
+    expect(await cluster.during(gap)).toMatchObject({ code: 'SessionExpired' });
+    for (const key of [STAYS, MOVES]) await cluster.during(rooms.get(key).post('again'));
     expect(await cluster.during(room.list())).toEqual(['left', 'again']);
+    await cluster.until('the callback receives the event', () => posted.includes('again'));
   });
 
   it('is told to name the root', async () => {

@@ -9,7 +9,6 @@ export async function openShop(user: string) {
     // Only the dev server has this route. In production, your backend responds with the signed-in user's token.
     token: async () => (await fetch(`/@decoraft/token/${user}`)).text(),
     connectTimeoutMs: 60_000,
-    onSessionExpired: 'renew',
   });
   const app = createAppClient(cluster);
   // Commands wait for a minute while the page is offline.

@@ -33,8 +33,7 @@ interface Statement {
  * Returns the option `database` of Better Auth, which keeps the records of all its plug-ins in the cluster. The nodes
  * must run `authMachines`. There are no tables to create or migrate.
  *
- * @param cluster A connection with the secret, or with the role `decoraft:backend`. Open it with
- *   `onSessionExpired: 'renew'`, so that it outlasts an outage.
+ * @param cluster A connection with the secret, or with the role `decoraft:backend`.
  * @param callOptions `timeoutMs` limits each call to the cluster; 10 s by default.
  * @example
  * ```ts

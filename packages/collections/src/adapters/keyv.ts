@@ -16,7 +16,7 @@ export interface KeyvStoreOptions {
 
 /**
  * Keeps the entries of one `Keyv` in a `ReplicatedMap`. Every write is durable, and nothing is evicted.
- * Renews the session of its connection when it expires, and never closes the connection.
+ * It never closes the connection.
  *
  * Writes reject with DecoraftError `InvalidArgument` if namespace and key exceed 1,024 characters, and with
  * `Overloaded` if the map has 1,000,000 entries. Keyv reports these errors as `error` events.

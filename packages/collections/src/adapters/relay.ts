@@ -1,11 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Cluster } from 'decoraft/client';
+import { type Cluster, onAbort } from 'decoraft/client';
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
 import { ChannelsClient } from '../channels/generated/channels.client.js';
-import { callInSession, describeFailedCall, warn } from '../support/calls.js';
+import { describeFailedCall, warn } from '../support/calls.js';
 import { encodeEnvelope, type Envelope, ENVELOPE_FORMAT } from './envelope.js';
 
-const RETRY_MS = 1_000;
 const FLUSH_TIMEOUT_MS = 2_000;
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -45,7 +44,7 @@ export class Relay {
     if (this.#isSubscribed) receiver.announce();
     if (this.#listening) return;
     this.#listening = new AbortController();
-    void this.#listen(this.#listening.signal);
+    this.#listen(this.#listening.signal);
   }
 
   delete(namespace: string, receiver: Receiver): void {
@@ -72,27 +71,40 @@ export class Relay {
     return Promise.race([this.#lastSent, pause(FLUSH_TIMEOUT_MS, undefined, { ref: false })]);
   }
 
-  /** Subscribes, and again after the session has ended or the server has fallen too far behind. */
-  async #listen(signal: AbortSignal): Promise<void> {
-    const channels = this.#channels.with({ signal });
-    const subscribe = () => channels.onMessage(this.#channel, (data) => this.#dispatch(data as Envelope));
-    const hasEnded = (): boolean => signal.aborted || ['draining', 'closed'].includes(this.#cluster.status);
-    while (!hasEnded()) {
-      try {
-        const { ended } = await callInSession(this.#cluster, subscribe);
-        if (hasEnded()) return;
-        this.#isSubscribed = true;
-        for (const receivers of this.#receivers.values()) for (const each of receivers) each.announce();
-        const reason = await ended;
-        if (hasEnded()) return;
-        this.#isSubscribed = false;
-        this.#warn('this server has missed messages, and subscribes again', reason);
-      } catch (thrown) {
-        if (hasEnded()) return;
-        this.#warn('this server receives no messages, and keeps trying', thrown);
-        await pause(RETRY_MS, undefined, { ref: false });
-      }
-    }
+  /** Subscribes as soon as the cluster is reachable. */
+  #listen(listening: AbortSignal): void {
+    const declared = this.#cluster.declare({
+      what: this.#name,
+      restore: (signal) => this.#subscribe(signal),
+      onEnd: (reason) => this.#reportEnd(reason),
+    });
+    onAbort(listening, () => declared.withdraw());
+    declared.restore();
+  }
+
+  async #subscribe(signal: AbortSignal): Promise<void> {
+    const stop = await this.#channels
+      .with({ signal })
+      .onMessage(this.#channel, (data) => this.#dispatch(data as Envelope))
+      .catch((thrown: unknown) => {
+        if (!signal.aborted) this.#warn('this server receives no messages yet', thrown);
+        throw thrown;
+      });
+    stop.onGap((cause) => {
+      this.#warn('this server has missed messages, and has subscribed again', cause);
+      this.#announce();
+    });
+    void stop.ended.then((reason) => this.#reportEnd(reason));
+    if (!signal.aborted) this.#announce();
+  }
+
+  #announce(): void {
+    this.#isSubscribed = true;
+    for (const receivers of this.#receivers.values()) for (const each of receivers) each.announce();
+  }
+
+  #reportEnd(reason: unknown): void {
+    if (reason) this.#warn('this server receives no more messages; fix the cause, and restart it', reason);
   }
 
   #dispatch(envelope: Envelope): void {

@@ -34,8 +34,7 @@ const EMITTER_ID = 'emitter';
 /**
  * Returns an adapter that connects Socket.IO servers through a cluster. Every message between servers is a
  * durable command. Local clients never wait for the cluster. A message that cannot be sent within 10 seconds
- * is dropped, with a warning to the `logger` of `connect`. Renews the session of its connection when it
- * expires.
+ * is dropped, with a warning to the `logger` of `connect`.
  *
  * @param machine The name of a `Channels` machine.
  * @throws DecoraftError `InvalidArgument` for invalid options. Socket.IO throws the same if the server has

@@ -50,8 +50,6 @@ const MAX_SLEEP_MS = 600_000;
  * Runs scheduled jobs once in the cluster. Every process schedules the same jobs, and one of them gets each
  * run. If that process dies, another one repeats the run. Nodes need `machines: { cron: new CronJobs() }`.
  *
- * Renews the session of its connection when it expires: a schedule must survive an outage.
- *
  * @example
  * ```ts
  * const cron = new Cron(cluster, 'cron');
@@ -168,21 +166,24 @@ class CronConnection {
     this.jobs = new CronJobsClient(cluster, machine);
   }
 
-  /** Subscribes, unless the subscription is active. */
+  /** Subscribes, unless the subscription exists. */
   subscribe(): Promise<unknown> {
     if (this.#subscription) return this.#subscription;
     this.#subscription = this.jobs
       .with({ signal: OUTLIVE_STREAM })
       .onChanged((name) => this.tasks.get(name)?.wake());
-    void this.#forgetAtEnd(this.#subscription);
+    void this.#follow(this.#subscription);
     return this.#subscription;
   }
 
-  async #forgetAtEnd(subscription: Promise<Unsubscribe>): Promise<void> {
+  /** Wakes all tasks when they may have missed a change. */
+  async #follow(subscription: Promise<Unsubscribe>): Promise<void> {
+    const wakeAll = (): void => this.tasks.forEach((task) => task.wake());
     const active = await subscription.catch(() => undefined);
+    active?.onGap(wakeAll);
     await active?.ended;
     this.#subscription = undefined;
-    if (active) for (const task of this.tasks.values()) task.wake();
+    if (active) wakeAll();
   }
 }
 

@@ -29,6 +29,8 @@ export interface Leadership {
    * The reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
    * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client resigns
    * within 10 s, in case the session has survived.
+   *
+   * From then on, all commands of the connection reject with `SessionExpired`, until you call {@link resign}.
    */
   readonly signal: AbortSignal;
   /**
@@ -38,7 +40,8 @@ export interface Leadership {
    */
   proclaim(value: string): Promise<void>;
   /**
-   * Resigns, so that the next candidate leads. Can be called again; has no effect if the leadership was lost.
+   * Resigns, so that the next candidate leads. Can be called again. Also call it after the leadership was
+   * lost, so that the connection accepts commands again.
    *
    * @returns Whether this client still led; `false` if the leadership was lost before.
    * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
@@ -111,8 +114,12 @@ export class LeaderElection {
       options,
     );
     if (!('term' in response) || !certainty) throw createNotFreeError(`election ${this.name}`);
-    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
-      this.#cleanUp.resign(session.id, requestId),
+    const held = new HeldResource(
+      this.#sessions.cluster,
+      `the leadership of ${this.name}`,
+      session,
+      certainty,
+      () => this.#cleanUp.resign(session.id, requestId),
     );
     return {
       name: this.name,

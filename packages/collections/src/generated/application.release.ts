@@ -55,8 +55,8 @@ import { read as part_9670eda00d40 } from '../releases/parts/wait-line-ts.9670ed
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
-  id: '6b81c7e31499',
-  number: 2,
+  id: '2090c552f606',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,

@@ -27,10 +27,14 @@ export interface HeldLock {
    * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
    * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client
    * releases the lock within 10 s, in case the session has survived. Releasing does not abort the signal.
+   *
+   * From then on, all commands of the connection reject with `SessionExpired`, until you call {@link release}.
+   * With `Lock.using`, only the commands of the work do.
    */
   readonly signal: AbortSignal;
   /**
-   * Releases the lock to the next waiting client. Can be called again; has no effect if the lock was lost.
+   * Releases the lock to the next waiting client. Can be called again. Also call it after the lock was lost, so
+   * that the connection accepts commands again.
    *
    * @returns Whether the lock was still held; `false` if it was lost before.
    * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
@@ -130,7 +134,8 @@ export class Lock {
   /**
    * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running
    * work. A release that fails is retried in the background, and does not fail work that has ended under the
-   * lock.
+   * lock. If the lock is lost, the later commands of `work` reject with `SessionExpired`; in a browser, all
+   * commands of the connection do until the work has ended.
    *
    * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost
    *   before its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
@@ -156,7 +161,7 @@ export class Lock {
       let result: Result;
       try {
         result = await limitWork(what, held, maxHoldMs, (limit) =>
-          work(addStopping(addSignal({ token }, limit), worker)),
+          held.run(() => work(addStopping(addSignal({ token }, limit), worker))),
         );
       } catch (thrown) {
         await held.release().catch(() => undefined);
@@ -179,11 +184,12 @@ export class Lock {
   }
 
   async #acquire(options: WaitOptions): Promise<Grant | undefined> {
+    const resource = `lock ${this.name}`;
     const shouldWait = options.waitMs !== 0;
     const { certainty, response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
       this.#sessions,
       {
-        resource: `lock ${this.name}`,
+        resource,
         send: ({ id }, newId, call) => this.#locks.with(call).acquire(this.#names, id, newId, shouldWait),
         withdraw: ({ id }, newId) => this.#locks.release(id, newId),
         signal: this.#options.signal,
@@ -192,7 +198,7 @@ export class Lock {
       options,
     );
     if (!('token' in response) || !certainty) return undefined;
-    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+    const held = new HeldResource(this.#sessions.cluster, resource, session, certainty, () =>
       this.#locks.release(session.id, requestId),
     );
     return { held, token: response.token };

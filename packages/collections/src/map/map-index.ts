@@ -11,8 +11,35 @@ export interface SetOptions {
   /**
    * Whether to remove the entry when the session of the client that sets it ends. A `set` without it makes
    * the entry permanent again.
+   *
+   * `ReplicatedMapClient` sets the entry again in its next session, if it was set without a condition, had not been
+   * deleted or replaced, and its key is free. Otherwise it reports the end: see `onEphemeralEnded`. It refuses this
+   * option together with `actAs`.
    */
   readonly ephemeral?: boolean;
+}
+
+/** When `setEphemeral` sets its entry. */
+export type SetCondition =
+  /** Like `compareAndSet`. */
+  | { readonly kind: 'value'; readonly expected?: Data | undefined }
+  /** Like `setIfVersion`. */
+  | { readonly kind: 'version'; readonly version: number };
+
+/** An ephemeral entry that was set. */
+export interface EphemeralEntry {
+  /** The version with which it was first set. It stays the same when the entry is restored. */
+  readonly id: number;
+  /** The session that owns it. */
+  readonly session: number;
+}
+
+/** An ephemeral entry has ended while its session lives. */
+export interface EphemeralEnd {
+  readonly key: string;
+  /** See {@link EphemeralEntry.id}. */
+  readonly id: number;
+  readonly reason: 'deleted' | 'expired' | 'replaced';
 }
 
 /** An entry with its metadata. */
@@ -67,6 +94,8 @@ export interface StoredEntry {
   readonly version: number;
   readonly expiry: StoredExpiry | undefined;
   readonly owner: SessionId | undefined;
+  /** Set by `setEphemeral`: see {@link EphemeralEntry.id}. */
+  readonly id?: number;
 }
 
 export interface StoredExpiry {
@@ -82,6 +111,9 @@ export function describeEntry(key: string, { expiry, owner, value, version }: St
 
 /** Maximum number of entries in a map. */
 export const MAX_ENTRIES = 1_000_000;
+
+/** A map can restore so many of the ephemeral entries that have ended with their sessions, the latest ones. */
+export const MAX_LAPSED_ENTRIES = 100_000;
 
 /** @throws DecoraftError `InvalidArgument` */
 export function checkTtl(ttlMs: number | undefined): void {

@@ -27,13 +27,17 @@ import {
   assertWatchLimit,
   checkTtl,
   describeEntry,
+  type EphemeralEnd,
+  type EphemeralEntry,
   type KeyPage,
   type MapChange,
   type MapEntry,
   type MapPage,
   MAX_ENTRIES,
+  MAX_LAPSED_ENTRIES,
   type PrefixWatch,
   type RemovalReason,
+  type SetCondition,
   type SetOptions,
   type StoredEntry,
   type StoredExpiry,
@@ -56,7 +60,13 @@ export class ReplicatedMap extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
   protected static readonly $commandsThatClaim = ['watch'];
-  static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
+  static override readonly commandsThatAddData: readonly string[] = [
+    'set',
+    'compareAndSet',
+    'setIfVersion',
+    'setEphemeral',
+    'restoreEphemeral',
+  ];
 
   static readonly dashboard = createDashboard<ReplicatedMap>({
     title: 'Maps',
@@ -66,6 +76,11 @@ export class ReplicatedMap extends StateMachine {
   private stored = new Map<string, StoredEntry>();
   /** Entries removed by `clear` whose notifications are still pending. */
   private cleared = new Map<string, StoredEntry>();
+  /**
+   * The ephemeral entries that still existed when their sessions ended, so that they may be restored: their
+   * expiries by ID, the oldest first.
+   */
+  private readonly lapsed = new Map<number, StoredExpiry | undefined>();
   /** Log time up to which expired entries are invisible. */
   private nowMs = 0;
   /** Log time before which no more entries are removed. */
@@ -93,6 +108,9 @@ export class ReplicatedMap extends StateMachine {
    */
   @sub onPrefixChanged = event<(prefix: string) => MapChange>();
 
+  /** Notifies when an entry from `setEphemeral` expires, or when another session deletes or replaces it. */
+  @sub onEphemeralEnded = event<(session: number) => EphemeralEnd>();
+
   protected $rebuildIndexes(): void {
     this.#sorted.reset(this.stored.keys());
     this.#expiries.reset(
@@ -104,14 +122,19 @@ export class ReplicatedMap extends StateMachine {
   }
 
   protected $shallowCollections(): Iterable<object> {
-    return [this.stored, this.cleared, this.watches];
+    return [this.stored, this.cleared, this.lapsed, this.watches];
   }
 
   override sessionEnded(session: SessionId, limit: number): 'more' | undefined {
     for (const [id, watch] of this.watches) if (watch.session === session) this.endWatch(id, watch);
     for (const key of getFirst(this.#owned.get(session)?.from('') ?? [], limit)) {
       this.finishRemoval(key);
+      this.noteLapsed(key);
       this.remove(key, 'session-ended');
+    }
+    for (const id of this.lapsed.keys()) {
+      if (this.lapsed.size <= MAX_LAPSED_ENTRIES) break;
+      this.lapsed.delete(id);
     }
     return this.#owned.has(session) ? 'more' : undefined;
   }
@@ -203,6 +226,43 @@ export class ReplicatedMap extends StateMachine {
     return this.put(key, value, options);
   }
 
+  /**
+   * Sets an ephemeral entry that its client keeps track of. `ReplicatedMapClient` calls this for `ephemeral: true`.
+   *
+   * @returns `undefined` if the condition does not hold.
+   */
+  @cmd setEphemeral(
+    key: string,
+    value: Data,
+    options: Pick<SetOptions, 'ttlMs'>,
+    condition?: SetCondition,
+  ): { readonly entry: EphemeralEntry; readonly previous: Data | undefined } | undefined {
+    const current = this.find(key);
+    if (condition?.kind === 'value' && !isSameData(current?.value, condition.expected)) return undefined;
+    if (condition?.kind === 'version' && (current?.version ?? 0) !== condition.version) return undefined;
+    const id = this.version + 1;
+    this.put(key, value, { ...options, ephemeral: true }, id);
+    return { entry: { id, session: this.context.session! }, previous: current?.value };
+  }
+
+  /**
+   * Sets an entry of `setEphemeral` again, in the caller's new session. Can be repeated.
+   *
+   * @returns `undefined` if the entry was deleted or replaced, its time to live has ended, or its key is taken.
+   */
+  @cmd restoreEphemeral(key: string, value: Data, id: number): EphemeralEntry | undefined {
+    const current = this.find(key);
+    // The entry is still there if its session is being cleaned up, or after an earlier attempt.
+    const isRestorable = current ? current.id === id : this.lapsed.has(id);
+    const expiry = current ? current.expiry : this.lapsed.get(id);
+    if (!isRestorable || (expiry && expiry.expiresAtMs <= this.context.time)) return undefined;
+    if (expiry) this.ensureTimer(expiry.expiresAtMs);
+    this.put(key, value, { ephemeral: true }, id);
+    this.store(key, { ...this.stored.get(key)!, expiry });
+    this.lapsed.delete(id);
+    return { id, session: this.context.session! };
+  }
+
   /** @returns The deleted value; `undefined` if there was no entry. */
   @cmd delete(key: string): Data | undefined {
     this.finishRemoval(key);
@@ -290,7 +350,8 @@ export class ReplicatedMap extends StateMachine {
     this.ensureTimer(this.#expiries.after(time));
   }
 
-  private put(key: string, value: Data, { ephemeral = false, ttlMs }: SetOptions): number {
+  /** @param id See `StoredEntry.id`. */
+  private put(key: string, value: Data, { ephemeral = false, ttlMs }: SetOptions, id?: number): number {
     checkKey(key);
     checkTtl(ttlMs);
     const { session } = this.context;
@@ -303,7 +364,10 @@ export class ReplicatedMap extends StateMachine {
     const owner = ephemeral ? session : undefined;
     this.finishRemoval(key);
     const version = ++this.version;
-    this.store(key, { value, version, expiry, owner });
+    const before = this.stored.get(key);
+    if (before?.id !== id) this.notifyOwner(key, before, 'replaced');
+    const entry = { value, version, expiry, owner };
+    this.store(key, id === undefined ? entry : { ...entry, id });
     this.notify({ kind: 'set', key, value, version });
     return version;
   }
@@ -366,6 +430,7 @@ export class ReplicatedMap extends StateMachine {
 
   /** Notifies of a cleared or expired entry with this key. Must run before a new entry takes its place. */
   private finishRemoval(key: string): void {
+    this.notifyOwner(key, this.cleared.get(key), 'deleted');
     if (this.cleared.delete(key)) this.notifyRemoved(key, 'deleted');
     if (!this.find(key)) this.remove(key, 'expired');
   }
@@ -379,7 +444,21 @@ export class ReplicatedMap extends StateMachine {
     this.#sorted.delete(key);
     this.removeFromOwner(entry.owner, key);
     this.notifyRemoved(key, reason);
+    if (reason !== 'session-ended') this.notifyOwner(key, entry, reason);
     return true;
+  }
+
+  /** Must run before the entry of an ended session is removed. */
+  private noteLapsed(key: string): void {
+    const entry = this.stored.get(key);
+    if (entry?.id !== undefined) this.lapsed.set(entry.id, entry.expiry);
+  }
+
+  /** Reports the end of an entry from `setEphemeral`, unless its own session has caused that. */
+  private notifyOwner(key: string, entry: StoredEntry | undefined, reason: EphemeralEnd['reason']): void {
+    if (entry?.id === undefined || entry.owner === undefined) return;
+    if (reason !== 'expired' && entry.owner === this.context.session) return;
+    this.onEphemeralEnded(entry.owner).notify({ key, id: entry.id, reason });
   }
 
   private notifyRemoved(key: string, reason: RemovalReason): void {

@@ -1,14 +1,24 @@
-import type { CallOptions, Cluster, Subscription, SubscriptionStatus, Unsubscribe } from 'decoraft/client';
-import { checkFilter, checkOptionNames, getResetReason } from '../support/calls.js';
+import {
+  type CallOptions,
+  type Cluster,
+  listenTo,
+  type Subscription,
+  type SubscriptionStatus,
+  type Unsubscribe,
+} from 'decoraft/client';
+import { checkFilter, checkOptionNames, getResetReason, hasCode } from '../support/calls.js';
 import type { PageOptions } from '../support/checks.js';
 import type { Data } from '../support/data.js';
 import { withoutSignal } from '../support/holding.js';
 import { adoptQueries, type LiveQueries } from '../support/typed-queries.js';
 import { isRetryableOrUnknown, retryInBackground } from '../support/waiting.js';
+import { type EphemeralEndListener, EphemeralEntries } from './ephemeral-entries.js';
 import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.js';
-import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-index.js';
+import type { KeyPage, MapChange, MapEntry, MapPage, SetCondition, SetOptions } from './map-index.js';
 
 const QUERIES = ['get', 'getEntry', 'has', 'size', 'entriesPage', 'keysPage'] as const;
+
+const always = (): boolean => true;
 
 function checkPageOptions(map: string, options: PageOptions): void {
   checkOptionNames(`map ${map}`, options, ['prefix', 'after', 'limit']);
@@ -29,17 +39,14 @@ class PrefixWatch {
   readonly #watcher: PrefixWatcher;
   #ended: Promise<unknown> | undefined;
 
-  constructor(
-    watcher: PrefixWatcher,
-    events: Pick<Subscription<unknown>, 'onStatusChanged' | 'status'>,
-    subscribed: Promise<void>,
-  ) {
+  constructor(watcher: PrefixWatcher, events: Subscription<unknown>) {
     this.#watcher = watcher;
-    this.started = subscribed.then(watcher.watch);
+    this.started = events.ready.then(watcher.watch);
     const check = (status: SubscriptionStatus): void => {
       if (status.kind !== 'ended') return;
       // The watch has ended with its session. The next user or cluster may use its ID for another watch.
-      if (getResetReason(status.reason)) this.#ended ??= this.started.catch(() => undefined);
+      if (getResetReason(status.reason) || hasCode(status.reason, 'SessionExpired'))
+        this.#ended ??= this.started.catch(() => undefined);
       void this.end();
     };
     events.onStatusChanged(check);
@@ -64,7 +71,7 @@ class PrefixSubscription<Value> implements Subscription<Value> {
 
   constructor(events: Subscription<Value>, watcher: PrefixWatcher) {
     this.#events = events;
-    this.#watch = new PrefixWatch(watcher, events, events.ready);
+    this.#watch = new PrefixWatch(watcher, events);
     // `ready` and the iterator report the error.
     this.#watch.started.catch(() => events.close()).catch(() => undefined);
   }
@@ -102,32 +109,6 @@ class PrefixSubscription<Value> implements Subscription<Value> {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
-}
-
-/** Does the same as {@link PrefixSubscription} for a listener. */
-async function subscribeWatched(
-  subscribed: Promise<Unsubscribe>,
-  watcher: PrefixWatcher,
-): Promise<Unsubscribe> {
-  const stop = await subscribed;
-  const watch = new PrefixWatch(watcher, stop, Promise.resolve());
-  try {
-    await watch.started;
-  } catch (thrown) {
-    stop().catch(() => undefined);
-    throw thrown;
-  }
-  const end = async (): Promise<void> => {
-    await stop();
-    await watch.end();
-  };
-  return Object.defineProperties(end, {
-    ended: { get: () => stop.ended },
-    status: { get: () => stop.status },
-    statusChanges: { value: stop.statusChanges.bind(stop) },
-    onStatusChanged: { value: stop.onStatusChanged.bind(stop) },
-    [Symbol.asyncDispose]: { value: end },
-  }) as Unsubscribe;
 }
 
 /** A {@link MapEntry} with a typed value. */
@@ -225,7 +206,11 @@ export class ReplicatedMapClient<Value = Data> {
    * @returns The previous value; `undefined` if there was no entry.
    */
   set(key: string, value: Value, options: SetOptions = {}): Promise<Value | undefined> {
-    return this.#calls.set(key, value as Data, options) as Promise<Value | undefined>;
+    if (options.ephemeral === true)
+      return this.#setEphemeral(key, value, options).then((set) => set?.previous as Value | undefined);
+    return this.#change(key, this.#calls.set(key, value as Data, options), always) as Promise<
+      Value | undefined
+    >;
   }
 
   /**
@@ -240,7 +225,10 @@ export class ReplicatedMapClient<Value = Data> {
     value: Value,
     options: SetOptions = {},
   ): Promise<boolean> {
-    return this.#calls.compareAndSet(key, expected as Data | undefined, value as Data, options);
+    const expectedData = expected as Data | undefined;
+    if (options.ephemeral === true)
+      return this.#setEphemeral(key, value, options, { kind: 'value', expected: expectedData }).then(Boolean);
+    return this.#change(key, this.#calls.compareAndSet(key, expectedData, value as Data, options), Boolean);
   }
 
   /**
@@ -255,17 +243,23 @@ export class ReplicatedMapClient<Value = Data> {
     value: Value,
     options: SetOptions = {},
   ): Promise<number | undefined> {
-    return this.#calls.setIfVersion(key, version, value as Data, options);
+    if (options.ephemeral === true)
+      return this.#setEphemeral(key, value, options, { kind: 'version', version }).then(
+        (set) => set?.entry.id,
+      );
+    return this.#change(key, this.#calls.setIfVersion(key, version, value as Data, options), Boolean);
   }
 
   /** @returns The deleted value; `undefined` if there was no entry. */
   delete(key: string): Promise<Value | undefined> {
-    return this.#calls.delete(key) as Promise<Value | undefined>;
+    // At once, so that the entry is not restored after this command.
+    this.#ephemeral?.forget(key);
+    return this.#change(key, this.#calls.delete(key), always) as Promise<Value | undefined>;
   }
 
   /** Removes an entry if its version is still `version`. @returns Whether it was removed. */
   deleteIfVersion(key: string, version: number): Promise<boolean> {
-    return this.#calls.deleteIfVersion(key, version);
+    return this.#change(key, this.#calls.deleteIfVersion(key, version), Boolean);
   }
 
   /**
@@ -281,7 +275,23 @@ export class ReplicatedMapClient<Value = Data> {
 
   /** Removes all entries, with a notification for each. @returns The number of removed entries. */
   clear(): Promise<number> {
-    return this.#calls.clear();
+    this.#ephemeral?.forget();
+    return this.#change(undefined, this.#calls.clear(), always);
+  }
+
+  /**
+   * Calls `listener` when an ephemeral entry that this connection has set in this map ends for good, unless this
+   * connection has deleted or replaced it, or has closed. Without a listener, such an end causes a warning, except
+   * for that of a time to live.
+   *
+   * @param listener Receives the key and the reason: `NotFound` if another client has deleted or replaced the entry or
+   *   its time to live has ended, `SessionExpired` if it could not return in a new session, `Unauthenticated` if
+   *   another user has logged in. Its errors surface as uncaught exceptions.
+   * @returns A function that removes the listener.
+   */
+  onEphemeralEnded(listener: EphemeralEndListener): () => void {
+    const [cluster, name] = this.#arguments;
+    return EphemeralEntries.get(cluster, name).onEnd(listener);
   }
 
   /** Notifies when the entry of this key is set or removed. */
@@ -309,20 +319,57 @@ export class ReplicatedMapClient<Value = Data> {
     listener?: (change: ChangeOf<Value>) => void,
   ): Subscription<ChangeOf<Value>> | Promise<Unsubscribe> {
     const [cluster, name, options] = this.#arguments;
+    if (!listener) return this.#subscribeToPrefix(prefix);
+    const subscribe = (more: CallOptions) => this.#subscribeToPrefix(prefix, more);
+    return listenTo(
+      cluster,
+      { what: `${name}.onPrefixChanged`, signal: options?.signal, subscribe },
+      listener,
+    );
+  }
+
+  #subscribeToPrefix(prefix: string, more: CallOptions = {}): Subscription<ChangeOf<Value>> {
+    const [cluster, name, options] = this.#arguments;
     // A watch whose start or end is cancelled would stay until the session ends.
     const calls = new Calls(cluster, name, withoutSignal(options));
     const watcher: PrefixWatcher = {
-      watch: () => calls.watch(prefix),
+      watch: () => cluster.bypassFences(() => calls.watch(prefix)),
       unwatch: (watch) =>
-        calls.unwatch(watch).catch((thrown: unknown) => {
-          if (isRetryableOrUnknown(thrown)) retryInBackground(cluster, () => calls.unwatch(watch));
-        }),
+        cluster
+          .bypassFences(() => calls.unwatch(watch))
+          .catch((thrown: unknown) => {
+            if (isRetryableOrUnknown(thrown)) retryInBackground(cluster, () => calls.unwatch(watch));
+          }),
     };
-    if (listener) {
-      const subscribed = this.#calls.onPrefixChanged(prefix, listener as (change: MapChange) => void);
-      return subscribeWatched(subscribed, watcher);
-    }
-    const events = this.#calls.onPrefixChanged(prefix) as Subscription<ChangeOf<Value>>;
+    const events = this.#calls.with(more).onPrefixChanged(prefix) as Subscription<ChangeOf<Value>>;
     return new PrefixSubscription(events, watcher);
+  }
+
+  get #ephemeral(): EphemeralEntries | undefined {
+    const [cluster, name] = this.#arguments;
+    return EphemeralEntries.find(cluster, name);
+  }
+
+  #setEphemeral(key: string, value: Value, { ttlMs }: SetOptions, condition?: SetCondition) {
+    const [cluster, name, callOptions] = this.#arguments;
+    const options = ttlMs === undefined ? {} : { ttlMs };
+    return EphemeralEntries.get(cluster, name).set(
+      { key, value: value as Data, options, condition },
+      callOptions,
+    );
+  }
+
+  /** Returns the result of a command that may delete or replace an ephemeral entry of this connection. */
+  #change<Result>(
+    key: string | undefined,
+    command: Promise<Result>,
+    hasChanged: (result: Result) => boolean,
+  ): Promise<Result> {
+    const ephemeral = this.#ephemeral;
+    if (!ephemeral) return command;
+    return command.then((result) => {
+      if (hasChanged(result)) ephemeral.forget(key);
+      return result;
+    });
   }
 }

@@ -388,7 +388,7 @@ export class Queue<Item = Data> {
    * moves to {@link failed} after the queue's `maxAttempts`, 10 by default, after an `UnrecoverableError`, or
    * if its result cannot be stored.
    *
-   * Outlasts outages: it logs a warning, retries, and renews the session of its connection if that expires.
+   * Outlasts outages: it logs a warning, and retries.
    *
    * @returns After it has stopped and all running handlers have finished. If the cluster does not confirm their
    *   outcome, at most 10 s later; such items are delivered again.

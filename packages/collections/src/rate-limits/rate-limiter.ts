@@ -48,8 +48,7 @@ const MAX_LOCAL_MS = 1_000;
 /**
  * A rate limit for all processes together. Nodes need `machines: { limits: new RateLimits() }`.
  *
- * A refusal is remembered for up to a second, so a flood on one key causes few commits. Renews the session of
- * its connection when it expires.
+ * A refusal is remembered for up to a second, so a flood on one key causes few commits.
  *
  * @example
  * ```ts

@@ -24,7 +24,7 @@ type Loader<Value> = (flight: Flight) => Value | Promise<Value>;
 
 /**
  * A cache that all processes share. When it is full, the entries that expire first are evicted. Nodes need
- * `machines: { prices: new ResultStore() }`. Renews the session of its connection when it expires.
+ * `machines: { prices: new ResultStore() }`.
  *
  * @typeParam Value The type of the values. It is not checked at run time; see `Data`.
  *

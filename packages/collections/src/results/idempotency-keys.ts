@@ -50,7 +50,7 @@ export class IdempotencyConflict extends DecoraftError {
 
 /**
  * Runs work once for each key, and returns the stored result to duplicates. Nodes need
- * `machines: { payments: new ResultStore() }`. Renews the session of its connection when it expires.
+ * `machines: { payments: new ResultStore() }`.
  *
  * @example
  * ```ts

@@ -23,10 +23,13 @@ export interface HeldPermits {
    * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
    * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client
    * releases them within 10 s, in case the session has survived.
+   *
+   * From then on, all commands of the connection reject with `SessionExpired`, until you call {@link release}.
    */
   readonly signal: AbortSignal;
   /**
-   * Releases all permits. Can be called again; has no effect if they were lost.
+   * Releases all permits. Can be called again. Also call it after they were lost, so that the connection
+   * accepts commands again.
    *
    * @returns Whether the permits were still held; `false` if they were lost before.
    * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
@@ -128,12 +131,13 @@ export class Semaphore {
 
   async #acquire({ permits = 1, ...options }: AcquireOptions): Promise<HeldPermits | undefined> {
     const semaphores = this.#semaphores;
+    const resource = `semaphore ${this.name}`;
     const shouldWait = options.waitMs !== 0;
     const initialPermits = this.#initialPermits;
     const { certainty, response, requestId, session } = await requestAndWait<PermitGrant, PermitResponse>(
       this.#sessions,
       {
-        resource: `semaphore ${this.name}`,
+        resource,
         send: ({ id: waiter }, newId, call) =>
           semaphores
             .with(call)
@@ -145,7 +149,7 @@ export class Semaphore {
       options,
     );
     if (!('token' in response) || !certainty) return undefined;
-    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+    const held = new HeldResource(this.#sessions.cluster, resource, session, certainty, () =>
       this.#cleanUp.release(session.id, requestId),
     );
     return { name: this.name, permits, token: response.token, ...toReleasable(held) };

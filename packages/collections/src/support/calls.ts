@@ -18,6 +18,11 @@ export function getResetReason(thrown: unknown): string | undefined {
   return thrown instanceof DecoraftError ? Object(thrown.data).reset : undefined;
 }
 
+/** Whether a command was not sent, because the client has lost a lock, a permit or a leadership. */
+export function isFenced(thrown: unknown): boolean {
+  return thrown instanceof DecoraftError && Object(thrown.data).lost !== undefined;
+}
+
 /** Whether the client has no token that the nodes accept, and keeps calling its token function. */
 export function isTokenMissing(thrown: unknown): boolean {
   if (getResetReason(thrown) === 'loggedOut') return true;
@@ -138,7 +143,6 @@ export async function callInSession<Result>(
     return await pin.run(call);
   } catch (thrown) {
     if (!hasCode(thrown, 'SessionExpired') || pin.signal.aborted) rethrow(thrown);
-    await cluster.renewSession();
     return pin.run(call).catch(rethrow);
   }
 }

@@ -8,29 +8,36 @@ import { isRetryableOrUnknown, retryInBackground, type SessionLifetime } from '.
  */
 const DOUBT_GRACE_MS = 10_000;
 
-/** A granted resource, held until it is released, or the session ends or falls into doubt. */
+/**
+ * A granted resource, held until it is released, or the session ends or falls into doubt. After such a loss, the
+ * holder's commands fail until it calls {@link release}.
+ */
 export class HeldResource {
   readonly #cluster: Cluster;
   readonly #session: SessionLifetime;
   readonly #sendRelease: () => Promise<boolean>;
+  readonly #fence: ReturnType<Cluster['createFence']>;
   readonly #lost = new AbortController();
   readonly #removeListeners: (() => void)[] = [];
   #graceTimer: ReturnType<typeof setTimeout> | undefined;
   #released: Promise<boolean> | undefined;
 
   /**
+   * @param what Names the resource in errors: `lock printer`.
    * @param certainty From `Cluster.confirmSession`, called after the grant.
    * @param sendRelease Releases the resource and returns whether it was held. Must be idempotent.
    */
   constructor(
     cluster: Cluster,
+    what: string,
     session: SessionLifetime,
     certainty: AbortSignal,
     sendRelease: () => Promise<boolean>,
   ) {
     this.#cluster = cluster;
     this.#session = session;
-    this.#sendRelease = sendRelease;
+    this.#sendRelease = () => cluster.bypassFences(sendRelease);
+    this.#fence = cluster.createFence(what);
     this.#removeListeners.push(
       onAbort(certainty, () => {
         if (hasCode(certainty.reason, 'Unavailable')) this.#doubt(certainty.reason);
@@ -50,13 +57,19 @@ export class HeldResource {
    * time, rejects and retries in the background.
    */
   release(): Promise<boolean> {
+    this.#fence.remove();
     return (this.#released ??= this.#release());
+  }
+
+  /** Runs the holder's work. After a loss, only the commands of that work fail, and not all of the connection. */
+  run<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    return this.#fence.confine(work);
   }
 
   #lose(reason: unknown): void {
     this.#stopWatching();
     this.#released = Promise.resolve(false);
-    this.#lost.abort(reason);
+    this.#abort(reason);
   }
 
   #doubt(reason: unknown): void {
@@ -64,6 +77,11 @@ export class HeldResource {
       this.#release().catch(() => undefined);
       this.#released = Promise.resolve(false);
     }, DOUBT_GRACE_MS);
+    this.#abort(reason);
+  }
+
+  #abort(reason: unknown): void {
+    this.#fence.raise(reason);
     this.#lost.abort(reason);
   }
 

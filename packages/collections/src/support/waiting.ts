@@ -1,4 +1,4 @@
-import { type CallOptions, type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
+import { type CallOptions, type Cluster, DecoraftError, onAbort, type Subscription } from 'decoraft/client';
 import {
   checkOptionNames,
   getResetReason,
@@ -32,7 +32,7 @@ export interface WaiterNotice {
 export interface WaiterService<Notice extends WaiterNotice> {
   readonly register: () => Promise<number>;
   readonly unregister: (waiter: number) => Promise<void>;
-  readonly listen: (waiter: number, listener: (notice: Notice) => void) => Promise<Unsubscribe>;
+  readonly subscribe: (waiter: number) => Subscription<Notice>;
 }
 
 /** A request to a machine that may have to wait. */
@@ -299,13 +299,13 @@ export class WaiterSessions<Notice extends WaiterNotice> {
   async #start(): Promise<WaiterSession<Notice>> {
     const session = new WaiterSession<Notice>(await this.#service.register());
     const { cluster } = this;
-    const subscription = await this.#service
-      .listen(session.id, (notice) => session.notify(notice))
-      .catch((thrown: unknown) => {
-        this.#unregister(session, thrown);
-        throw thrown;
-      });
-    void this.#endWith(session, subscription);
+    // A loop, because a callback would subscribe again, for a waiter that has ended with its session.
+    const notices = this.#service.subscribe(session.id);
+    await notices.ready.catch((thrown: unknown) => {
+      this.#unregister(session, thrown);
+      throw thrown;
+    });
+    void this.#deliver(notices, session);
     const onStatusChanged = (): void => {
       if (cluster.status === 'closed') session.end(createClosedError());
     };
@@ -314,10 +314,15 @@ export class WaiterSessions<Notice extends WaiterNotice> {
     return session;
   }
 
-  async #endWith(session: WaiterSession<Notice>, subscription: Unsubscribe): Promise<void> {
-    const error = await subscription.ended;
-    session.end(error ?? createClosedError());
-    if (error) this.#unregister(session, error);
+  /** Passes the notices to the session, and ends it with them. Never rejects. */
+  async #deliver(notices: Subscription<Notice>, session: WaiterSession<Notice>): Promise<void> {
+    try {
+      for await (const notice of notices) session.notify(notice);
+      session.end(createClosedError());
+    } catch (thrown) {
+      session.end(DecoraftError.from(thrown));
+      this.#unregister(session, thrown);
+    }
   }
 
   /**
@@ -349,7 +354,7 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
     cluster: Cluster,
     machine: string,
     options: CallOptions,
-  ) => Omit<WaiterService<Notice>, 'listen'> & Record<NoInfer<Event>, WaiterService<Notice>['listen']>,
+  ) => Omit<WaiterService<Notice>, 'subscribe'> & Record<NoInfer<Event>, WaiterService<Notice>['subscribe']>,
   event: Event,
   options: CallOptions = {},
 ): WaiterSessions<Notice> {
@@ -362,7 +367,7 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
     const client = new Client(cluster, machine, { signal: OUTLIVE_STREAM });
     // The methods of generated clients are bound.
     const { register, unregister } = client;
-    byKey.set(key, new WaiterSessions(cluster, { register, unregister, listen: client[event] }));
+    byKey.set(key, new WaiterSessions(cluster, { register, unregister, subscribe: client[event] }));
   }
   return byKey.get(key) as WaiterSessions<Notice>;
 }
@@ -415,12 +420,12 @@ export async function retryUntilAnswered<Result>(
   }
 }
 
-/** Retries an idempotent call in the background until it succeeds or fails permanently. */
+/** Retries an idempotent call that cleans up, in the background, until it succeeds or fails permanently. */
 export function retryInBackground(
   cluster: Cluster,
   call: () => Promise<unknown>,
   hasEnded?: () => boolean,
 ): void {
   const policy = { shouldRetry: isRetryableOrUnknown, ...(hasEnded && { hasEnded }) };
-  retryUntilAnswered(cluster, call, policy).catch(() => undefined);
+  retryUntilAnswered(cluster, () => cluster.bypassFences(call), policy).catch(() => undefined);
 }

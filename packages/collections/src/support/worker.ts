@@ -1,8 +1,10 @@
 import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
 import {
+  describeError,
   describeFailedCall,
   getResetReason,
   hasCode,
+  isFenced,
   isTokenMissing,
   MAX_TIMER_MS,
   warn,
@@ -83,22 +85,20 @@ export class WorkerCalls {
    * @throws The error of the call if it is not temporary, the client is closed, or its user has changed.
    */
   async retry<Result>(call: () => Promise<Result>, isTemporary = isRetryableOrUnknown): Promise<Result> {
-    let isExpired = false;
-    const attempt = async (): Promise<Result> => {
-      if (isExpired) await this.#cluster.renewSession();
-      return this.#runAsUser(call);
-    };
     const shouldRetry = (thrown: unknown): boolean => {
       if (getResetReason(thrown) === 'userChanged') return false;
-      isExpired = hasCode(thrown, 'SessionExpired');
-      if (isExpired) return true;
+      if (hasCode(thrown, 'SessionExpired')) {
+        // The fence of a lost lock lasts until the application releases that lock.
+        if (isFenced(thrown)) this.#report(describeError(thrown));
+        return true;
+      }
       if (['closed', 'draining'].includes(this.#cluster.status)) return false;
       // A worker is logged out while the server that issues its tokens is down.
       if (!isTemporary(thrown) && !isTokenMissing(thrown)) return false;
       this.#report(describeFailedCall(thrown));
       return true;
     };
-    const result = await retryUntilAnswered(this.#cluster, attempt, {
+    const result = await retryUntilAnswered(this.#cluster, call, {
       shouldRetry,
       pin: { run: this.#runAsUser },
     });

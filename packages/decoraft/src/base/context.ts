@@ -85,14 +85,23 @@ function createSyncContextStorage(): ContextStorage {
 
 /** One storage for all variables: on Node 20, each `AsyncLocalStorage` adds a cost to every promise. */
 function createAsyncContextStorage(): ContextStorage | undefined {
-  // Not an import: browsers load this file as well and have no such module.
-  const hooks = typeof process === 'object' ? process.getBuiltinModule?.('node:async_hooks') : undefined;
+  const hooks = getAsyncHooks();
   if (!hooks) return undefined;
   const storage = new hooks.AsyncLocalStorage<ContextEntry | undefined>();
   return {
     current: () => storage.getStore(),
     run: (entry, callback) => storage.run(entry, callback),
   };
+}
+
+/** Whether the values of context variables are kept across `await`. False in browsers. */
+export function isContextAsync(): boolean {
+  return getAsyncHooks() !== undefined;
+}
+
+/** Not an import: browsers load this file as well and have no such module. */
+function getAsyncHooks() {
+  return typeof process === 'object' ? process.getBuiltinModule?.('node:async_hooks') : undefined;
 }
 
 /** Created on first use: an `AsyncLocalStorage` costs nothing before its first `run`. */

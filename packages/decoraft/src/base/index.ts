@@ -57,6 +57,7 @@ export {
   exchangeForbiddenScope,
   type ForbiddenScope,
   IS_LEADER,
+  isContextAsync,
   NO_METADATA,
   runWithoutContext,
 } from './context.js';

@@ -6,6 +6,7 @@ import {
   describeUnfinished,
   emitSafely,
   EventEmitter,
+  getErrorMessage,
   type Logger,
   markCopy,
   noopLogger,
@@ -17,6 +18,7 @@ import {
   rejectOnAbort,
   type Resolvers,
   SHUTDOWN_TIMEOUT_MS,
+  ThrottledLogger,
   type Timer,
   type Wait,
   type Workers,
@@ -32,7 +34,7 @@ import {
 } from '../protocol/index.js';
 import { type ChannelPool, serviceId } from '../rpc/index.js';
 import type { InFlightLimits } from './commands/in-flight-window.js';
-import type { OnSessionExpired, SessionExpired } from './commands/session.js';
+import type { SessionExpired } from './commands/session.js';
 import { CallTracker, type PendingCall, settleWith } from './connection/call-tracker.js';
 import {
   ConnectionMonitor,
@@ -54,18 +56,15 @@ import { addUser, type CallOptions, checkCallOptions, encodeUser, isSignal } fro
 import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
 import { createPin } from './connection/pin.js';
-import { bindToStream, withStreamSignal } from './connection/stream-signal.js';
+import { withStreamSignal } from './connection/stream-signal.js';
 import { Epoch, type EpochOptions } from './epoch.js';
-import {
-  ClientSubscription,
-  createUnsubscribe,
-  endOnAbort,
-  type Subscription,
-  type Unsubscribe,
-} from './events/subscription.js';
+import { ClientSubscription, endOnAbort, type Subscription } from './events/subscription.js';
+import { type Fence, Fences } from './fences.js';
 import type { GroupClient } from './group-client.js';
+import { listenTo, type Unsubscribe } from './listen.js';
 import { LiveCache } from './reads/live-cache.js';
 import type { LiveQuery, LiveSink, RunningQuery } from './reads/live-query.js';
+import { type Declaration, type Declared, Restorer } from './restorer.js';
 import {
   type RemoteService,
   remoteService,
@@ -82,7 +81,7 @@ export interface ClusterEvents {
   statusChanged: (change: StatusChange) => void;
   /**
    * The cluster has expired this client's session because the client was disconnected for too long, or a
-   * `reset` has ended the session. See `onSessionExpired` of `connect`.
+   * `reset` has ended the session. The client opens a new one when it needs one.
    */
   sessionExpired: (event: SessionExpired) => void;
   /** The user or the cluster has changed. Drop the results that you have kept. */
@@ -130,6 +129,12 @@ export interface ClusterInfo {
 
 const REPORT_WAITS_MS = 1_000;
 
+/** Prints the warnings of a connection that has no logger. */
+const CONSOLE_LOGGER: Logger = {
+  // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
+  log: (_level, message) => console.warn('%s', message),
+};
+
 /** Starts a call in the epoch to which it belongs. */
 type StartCall = (request: ClientRequest, resolvers: Resolvers, epoch: Epoch) => void;
 
@@ -147,7 +152,6 @@ export interface ClusterParts {
   readonly logger: Logger;
   readonly group?: string | undefined;
   readonly sessionTimeoutMs: number;
-  readonly onSessionExpired: OnSessionExpired;
   readonly reservedSession?: boolean;
   readonly window: InFlightLimits;
   readonly readToken?: string | undefined;
@@ -161,6 +165,12 @@ export interface ClusterParts {
   readonly onClosed?: () => void;
   /** The workers of the first connection. Its drain waits for the jobs of all groups, then refuses calls. */
   readonly parentWorkers?: Workers;
+  /**
+   * The fences of the first connection: a holder's commands must fail in all groups.
+   *
+   * @internal
+   */
+  readonly parentFences?: Fences;
 }
 
 /**
@@ -196,6 +206,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #interceptors: readonly Interceptor[];
   readonly #calls: CallTracker;
   readonly #waits: PendingWaits;
+  readonly #restorer: Restorer;
+  readonly #fences: Fences;
+  readonly #warnings: Logger;
   readonly #monitor: ConnectionMonitor;
   readonly #closing = new AbortController();
   readonly #live = new LiveCache(this.#closing.signal);
@@ -211,7 +224,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const logger = createSafeLogger(parts.logger);
     this.#closePool = parts.onClosed ?? (() => pool.close());
     this.#groups = new GroupConnections((name) =>
-      openGroup({ ...parts, parentWorkers: this.workers }, name, () => this.#groups.remove(name)),
+      openGroup({ ...parts, parentWorkers: this.workers, parentFences: this.#fences }, name, () =>
+        this.#groups.remove(name),
+      ),
     );
     const service = serviceId(groupServiceName(group));
     const ports = (this.ports = { clock, random, closed: this.#closing.signal });
@@ -222,6 +237,18 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);
+    this.#warnings = new ThrottledLogger(this.logger ?? createSafeLogger(CONSOLE_LOGGER), clock);
+    this.#restorer = new Restorer({
+      clock,
+      random,
+      runAsUser: (attempt) => this.pin().run(attempt),
+      warn: (message, error) => this.warn(message, error),
+    });
+    this.#fences = parts.parentFences ?? new Fences();
+    onAbort(
+      this.#closing.signal,
+      this.#fences.addSessionCheck(() => this.root.events.checkSessionTime()),
+    );
     this.#nodes = new NodeRouter(addresses, pool, clock, (address, previous) =>
       emitSafely(() => this.emit('leaderChanged', { address, previous })),
     );
@@ -365,7 +392,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
+    const checkFences = this.#fences.createCheck();
     return this.#run(createRequest('command', call, options), (request, resolvers, { root }) => {
+      checkFences?.(`${call.machine}.${call.name}`);
       const sent = withArguments(call, request);
       root.find(sent).commands.command(sent, request.options, resolvers);
     });
@@ -406,23 +435,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /** Subscribes to an event with a callback. Generated clients call this with types. */
-  async listen(
-    call: MachineCall,
-    options: CallOptions,
-    listener: (value: unknown) => void,
-  ): Promise<Unsubscribe> {
-    if (typeof listener !== 'function') {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${call.machine}.${call.name}: listener must be a function, got ${typeof listener}`,
-      );
-    }
-    listener = bindToStream(listener, options);
-    options = withStreamSignal(options);
-    const subscription = this.#subscribe(call, options);
-    await subscription.ready;
-    subscription.deliverTo(listener).catch(() => undefined);
-    return createUnsubscribe(subscription);
+  listen(call: MachineCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
+    const what = `${call.machine}.${call.name}`;
+    const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
+    return listenTo(this, { what, signal: options.signal, subscribe }, listener);
   }
 
   /**
@@ -468,14 +484,34 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Opens a new session after the last one has expired. Until then, commands and subscriptions reject with
-   * `SessionExpired`, unless `onSessionExpired` is `renew`. Does nothing while a session is open.
-   *
-   * @throws DecoraftError `Unavailable` if no leader responds in time, `Overloaded` if the group has too many
-   *   sessions.
+   * For libraries: keeps a registration for longer than a session. Call this once it is registered, and report each
+   * loss with `restore`. The connection then registers it again, with backoff and only for the same user.
    */
-  renewSession(): Promise<void> {
-    return this.#guarded({}, () => this.root.commands.renewSession());
+  declare(declaration: Declaration): Declared {
+    return this.#restorer.declare(declaration);
+  }
+
+  /**
+   * For libraries that grant something exclusive, such as a lock. Once the fence is raised, the commands of this
+   * connection reject with `SessionExpired` and `data.lost`, in all groups, until the fence is removed.
+   *
+   * @param what Names the resource in that error: `lock printer`.
+   */
+  createFence(what: string): Fence {
+    return this.#fences.create(what);
+  }
+
+  /** For the commands of a library that release things. `call` must make its command before any `await`. */
+  bypassFences<Result>(call: () => Result): Result {
+    return this.#fences.bypass(call);
+  }
+
+  /**
+   * For libraries: logs a warning with the `logger` of `connect`, or prints it if there is none. Above 100 warnings
+   * in 10 s, further ones are dropped.
+   */
+  warn(message: string, err: unknown): void {
+    this.#warnings.log('warn', `${message}: ${getErrorMessage(err)}`, { err });
   }
 
   /**
@@ -555,6 +591,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   async #close(): Promise<void> {
+    this.#restorer.handleStatus('closed');
     this.#calls.close();
     this.#closing.abort();
     this.#memberRefresher.stop();
@@ -580,6 +617,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #handleStatusChange(change: StatusChange): void {
+    this.#restorer.handleStatus(change.status);
     if (change.status === 'connected') void this.#epoch.verifyCluster();
     emitSafely(() => this.emit('statusChanged', change));
   }
@@ -609,12 +647,13 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       this.#identity.abort(reset.error);
       this.#identity = new AbortController();
     }
-    this.#epoch = new Epoch({ ...this.#epochOptions, seen, isExpired: this.root.commands.isExpired });
+    this.#epoch = new Epoch({ ...this.#epochOptions, seen });
   }
 
   /** Notifies the application of a reset. Calls that its listeners make belong to the new epoch. */
   #announce(reset: Reset): void {
     const session = this.#endedSession;
+    if (reset.reason === 'userChanged') this.#restorer.endAll(reset.error);
     this.#live.restart();
     this.#monitor.update(reset.error);
     if (session) this.#epochOptions.onExpired(session);
@@ -630,6 +669,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   #pendingWaits(): readonly Wait[] {
     const waits = this.root.all.flatMap(({ events, live }) => [...events.waits(), ...live.waits()]);
+    waits.push(...this.#restorer.waits());
     if (this.status === 'reconnecting') {
       waits.push({ what: 'a connection to any node', details: this.#nodes.describe() });
     }
@@ -683,13 +723,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** All users share the read position, so each reads what any call of this connection has written. */
   #createUserEpoch(user: string): Epoch {
     const { seen } = this.#epoch;
-    return new Epoch({
-      ...this.#epochOptions,
-      user,
-      seen,
-      onSessionExpired: 'renew',
-      onExpired: () => undefined,
-    });
+    return new Epoch({ ...this.#epochOptions, user, seen, onExpired: () => undefined });
   }
 
   /** Makes `start` act as a user. */

@@ -26,7 +26,6 @@ import {
 } from '../rpc/index.js';
 import { Cluster } from './cluster.js';
 import { DEFAULT_WINDOW, type PendingLimits, WINDOW } from './commands/in-flight-window.js';
-import type { OnSessionExpired } from './commands/session.js';
 import type { Interceptor } from './connection/interceptors.js';
 import { Login } from './connection/login.js';
 import { selectError } from './connection/nodes.js';
@@ -43,21 +42,11 @@ export interface ConnectOptions extends ClientCredentials {
   readonly group?: string;
   /**
    * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to
-   * 86,400,000; 30,000 by default. When the session expires, the cluster drops its subscriptions and the
-   * replies stored for its retries.
+   * 86,400,000; 30,000 by default. When the session expires, its locks are released, and pending commands and
+   * loops over events fail with `SessionExpired`. The client opens a new session, and registers its callbacks and
+   * ephemeral entries again.
    */
   readonly sessionTimeoutMs?: number;
-  /**
-   * Behaviour after the cluster has expired this client's session because no heartbeat has arrived
-   * for `sessionTimeoutMs`. In both cases subscriptions end and pending commands reject with
-   * `SessionExpired`; `error.mayHaveHappened` is false if the command was certainly not applied.
-   *
-   * - `fail` (default): new commands and subscriptions also reject, until `cluster.renewSession()` is called.
-   * - `renew`: the next command or subscription opens a new session.
-   *
-   * Queries need no session.
-   */
-  readonly onSessionExpired?: OnSessionExpired;
   /**
    * For the tools of operators: at its limit `sessions`, a group still opens 1,000 such sessions. Nodes, the
    * console and the command line use them. Ignored for a principal without the role `decoraft:admin`. False
@@ -87,14 +76,7 @@ export interface ConnectOptions extends ClientCredentials {
   readonly signal?: AbortSignal;
 }
 
-type Defaulted =
-  | 'clock'
-  | 'connectTimeoutMs'
-  | 'interceptors'
-  | 'logger'
-  | 'onSessionExpired'
-  | 'random'
-  | 'sessionTimeoutMs';
+type Defaulted = 'clock' | 'connectTimeoutMs' | 'interceptors' | 'logger' | 'random' | 'sessionTimeoutMs';
 
 const OPTIONS = is.options<
   ConnectOptions & Required<Pick<ConnectOptions, Defaulted>> & { window: PendingLimits }
@@ -102,7 +84,6 @@ const OPTIONS = is.options<
   connectTimeoutMs: is.withDefault(is.delayMs, 10_000),
   group: is.checkedLater,
   sessionTimeoutMs: is.withDefault(is.number(5_000, 24 * 60 * 60 * 1_000), 30_000),
-  onSessionExpired: is.withDefault(is.oneOf('fail', 'renew'), 'fail'),
   reservedSession: is.withDefault(is.boolean, false),
   window: is.withDefault(WINDOW, {}),
   readToken: is.checkedLater,

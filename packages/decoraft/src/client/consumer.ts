@@ -1,21 +1,17 @@
 import {
   backoff,
   DecoraftError,
-  getDetail,
-  getErrorMessage,
-  hasCode,
   MAX_INT32,
   onAbort,
   rejectOnAbort,
   sleep,
-  toLogText,
   withTimeout,
 } from '../base/index.js';
 import type { Cluster } from './cluster.js';
 import type { MachineCall } from './connection/group-call.js';
-import { isTokenRefused } from './connection/login.js';
 import { isSignal } from './connection/options.js';
 import type { ClientSubscription, QueuedEvent } from './events/subscription.js';
+import { isTemporary } from './restorer.js';
 
 /** The options of `NamedSubscription.consume`. */
 export interface ConsumeEventsOptions {
@@ -107,7 +103,6 @@ export class Consumer<Event> {
   async #consumeInSession(): Promise<void> {
     const { signal } = this.#stop;
     const { batchSize = 500, prepare } = this.#options;
-    await rejectOnAbort(this.#cluster.renewSession(), signal);
     const call = await prepare(signal);
     // Without a time limit: a registration with an unknown outcome could become active and never acknowledge.
     const joining = new AbortController();
@@ -189,18 +184,8 @@ export class Consumer<Event> {
   }
 
   #warn(problem: string, err: unknown): void {
-    const message = `${this.#options.what}: ${problem}: ${getErrorMessage(err)}`;
-    if (this.#cluster.logger) this.#cluster.logger.log('warn', message, { err });
-    // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
-    else console.warn('%s', toLogText(message));
+    this.#cluster.warn(`${this.#options.what}: ${problem}`, err);
   }
-}
-
-function isTemporary(thrown: unknown): boolean {
-  if (!(thrown instanceof DecoraftError)) return false;
-  // The server that issues the tokens may be down for a while.
-  if (getDetail(thrown, 'reset') === 'loggedOut' || isTokenRefused(thrown)) return true;
-  return hasCode(thrown, 'SessionExpired', 'Indeterminate') || thrown.nextStep === 'try later';
 }
 
 /** @throws DecoraftError `InvalidArgument` */

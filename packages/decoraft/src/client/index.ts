@@ -18,6 +18,12 @@
  *   `live-list.ts` joins pages into a list. `guess.ts` has the optimistic updates of queries and lists.
  * - `events/`: `event-dispatcher.ts` serves many subscriptions from one event stream.
  *
+ * When a session ends, the client restores what was declared, and aborts what was exclusive:
+ *
+ * - `restorer.ts`: the one loop that registers things again. `resuming-watcher.ts` uses it for a subscription,
+ *   and `listen.ts` for a callback with its gaps.
+ * - `fences.ts`: stops the commands of a holder that has lost its lock.
+ *
  * The other files at the top are public classes:
  *
  * - `machine-client.ts`, `entity-clients.ts`, `service-calls.ts`: the bases of generated clients. Service
@@ -45,7 +51,10 @@ export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection/connection-status.js';
 export { combineClients, type CombinedClients } from './app-client.js';
 export type { EntityClients } from './entity-clients.js';
-export { ResumingWatcher, type WatchedEvents, type WatchedState } from './events/follow-state.js';
+export type { Fence } from './fences.js';
+export { listenTo, type Unsubscribe } from './listen.js';
+export type { Declaration, Declared } from './restorer.js';
+export { ResumingWatcher, type WatchedEvents, type WatchedState } from './resuming-watcher.js';
 export type { MachineCall } from './connection/group-call.js';
 export { DEFAULT_WINDOW, type InFlightLimits, type PendingLimits } from './commands/in-flight-window.js';
 export type { ClientHandler, ClientRequest, Interceptor } from './connection/interceptors.js';
@@ -82,11 +91,6 @@ export {
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
-export type { OnSessionExpired, SessionExpired } from './commands/session.js';
-export type {
-  Subscription,
-  SubscriptionState,
-  SubscriptionStatus,
-  Unsubscribe,
-} from './events/subscription.js';
+export type { SessionExpired } from './commands/session.js';
+export type { Subscription, SubscriptionState, SubscriptionStatus } from './events/subscription.js';
 export { WorkflowClient } from './workflow-client.js';

@@ -152,7 +152,7 @@ export class NamedSubscription<
    * throws: after five attempts, event by event.
    *
    * Only one consumer is active; the others stand by, and take over when it stops or its session ends.
-   * Outlasts outages, and renews the session of its connection when it expires.
+   * Outlasts outages and expired sessions.
    *
    * @returns Resolves when the consumer has stopped: by `signal`, by `cluster.drain()`, by SIGTERM, or with
    *   its connection.

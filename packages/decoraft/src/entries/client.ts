@@ -33,6 +33,7 @@ export {
   type IndexPage,
   type IndexRange,
   type Interceptor,
+  listenTo,
   listNamedSubscriptions,
   type LiveQuery,
   type LiveSnapshot,

@@ -187,7 +187,6 @@ export class Caller {
       random,
       logger: noopLogger,
       sessionTimeoutMs: SESSION_TIMEOUT_MS,
-      onSessionExpired: 'renew',
       window: DEFAULT_WINDOW,
       interceptors: [],
       keepsStandbys: false,

@@ -69,11 +69,12 @@ export class Observer {
    */
   static async open(cluster: Cluster): Promise<Observer> {
     const observer = new Observer(cluster);
-    observer.#watcher = await ResumingWatcher.open({
-      subscribe: () => observer.#registry.onChanges(),
+    observer.#watcher = await ResumingWatcher.open(cluster, {
+      what: 'the observer of the membership',
+      subscribe: (options) => observer.#registry.with(options).onChanges(),
       load: () => observer.#load(),
       apply: (changes) => observer.#apply(changes),
-      onCancelled: () => void observer.close(),
+      onEnd: () => void observer.close(),
     });
     return observer;
   }
@@ -221,7 +222,7 @@ export class Observer {
     this.#isClosed = true;
     for (const stream of this.#streams) stream.end();
     for (const { deferred } of this.#versionWaiters.splice(0)) deferred.reject(createClosedError());
-    await this.#watcher?.close();
+    await this.#watcher?.close().catch(() => undefined);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -84,7 +84,7 @@ export interface WorkloadContext {
    */
   readonly spawn: (
     main: (client: Cluster) => unknown,
-    options?: Pick<ConnectOptions, 'logger' | 'onSessionExpired' | 'sessionTimeoutMs' | 'token'>,
+    options?: Pick<ConnectOptions, 'logger' | 'sessionTimeoutMs' | 'token'>,
   ) => { kill(): void };
   /** Waits in virtual time. */
   readonly sleep: (durationMs: number) => Promise<void>;

@@ -6,7 +6,6 @@ import { ContractNegotiator } from '../../src/client/connection/contracts.js';
 import { DEFAULT_WINDOW } from '../../src/client/commands/in-flight-window.js';
 import { LastSeenIndex } from '../../src/client/connection/last-seen-index.js';
 import type { CallOptions } from '../../src/client/connection/options.js';
-import type { OnSessionExpired } from '../../src/client/commands/session.js';
 import { LossyGroup } from './support/lossy-group.js';
 
 interface End {
@@ -22,7 +21,7 @@ let group: LossyGroup;
 let commands: CommandExecutor;
 const inFlight = new Set<string>();
 
-function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): void {
+function prepare(seed: number): void {
   const random = seededRandom(seed);
   clock = new VirtualClock();
   closing = new AbortController();
@@ -37,7 +36,6 @@ function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): voi
     verifyCluster: async () => undefined,
     contracts: new ContractNegotiator(),
     sessionTimeoutMs: 5_000,
-    onSessionExpired,
     window: DEFAULT_WINDOW,
     root: undefined,
     router: { find: () => commands, follow: () => undefined },
@@ -89,7 +87,7 @@ describe('commands in flight together, whatever the network does', () => {
     const world = { seed: fc.nat(), trouble: fc.constantFrom(0.1, 0.4, 0.8), expires: fc.boolean() };
     await fc.assert(
       fc.asyncProperty(fc.record(world), async ({ expires, seed, trouble }) => {
-        prepare(seed, seed % 2 === 0 ? 'fail' : 'renew');
+        prepare(seed);
         const random = seededRandom(seed + 1);
         group.faultRate = trouble;
         const ends: Promise<End>[] = [];

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError } from '../../src/base/index.js';
 import type { SubscriptionStatus } from '../../src/client/index.js';
-import { ClientSubscription, createUnsubscribe } from '../../src/client/events/subscription.js';
+import { ClientSubscription } from '../../src/client/events/subscription.js';
 import type { EventPosition } from '../../src/protocol/index.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });
@@ -35,7 +35,10 @@ beforeEach(() => {
 
 const push = (position: EventPosition, value: unknown, bytes = 1): void =>
   subscription.push({ position, bytes, value: () => value });
-const listen = (): void => void subscription.deliverTo((value) => received.push(value));
+async function read(): Promise<void> {
+  for await (const value of subscription) received.push(value);
+}
+const listen = (): void => void read();
 
 describe('a subscription (C41)', () => {
   it('delivers each event once, however often a new leader sends it', async () => {
@@ -70,10 +73,7 @@ describe('a subscription (C41)', () => {
     push(at(2), 'b');
     subscription.end(overflow);
     push(at(3), 'after the end');
-    const reading = (async () => {
-      for await (const value of subscription) received.push(value);
-    })();
-    await expect(reading).rejects.toBe(overflow);
+    await expect(read()).rejects.toBe(overflow);
     expect(received).toEqual(['a', 'b']);
     expect(await subscription.ended).toBe(overflow);
   });
@@ -104,37 +104,19 @@ describe('a subscription (C41)', () => {
   });
 });
 
-describe('an error thrown by a callback', () => {
-  it('is reported and does not interrupt delivery', async () => {
-    const failures = [new Error('thrown'), new Error('rejected')];
-    void subscription.deliverTo((value) => {
-      received.push(value);
-      if (value === 1) throw failures[0];
-      return value === 2 ? Promise.reject(failures[1]) : undefined;
-    });
-    for (let index = 1; index <= 4; index++) push(at(index), index);
-    await nextTurn();
-    expect(received).toEqual([1, 2, 3, 4]);
-    expect(reported).toEqual(failures);
-    expect(subscription.consumed).toEqual(at(4));
-  });
-});
-
 describe('the status of a subscription', () => {
   const kinds = (notifications: readonly SubscriptionStatus[]): readonly string[] =>
     notifications.map(({ kind }) => kind);
 
-  it('shows whether a leader delivers and finally why it ended, for loops and callbacks', () => {
-    const stop = createUnsubscribe(subscription);
+  it('shows whether a leader delivers and finally why it ended', () => {
     const notifications: SubscriptionStatus[] = [];
-    stop.onStatusChanged((status) => notifications.push(status));
-    expect([subscription.status, stop.status]).toEqual([{ kind: 'resuming' }, { kind: 'resuming' }]);
+    subscription.onStatusChanged((status) => notifications.push(status));
+    expect(subscription.status).toEqual({ kind: 'resuming' });
     for (const isLive of [true, true, false, false, true]) subscription.setLive(isLive);
     subscription.end(overflow);
     subscription.setLive(true);
     expect(kinds(notifications)).toEqual(['live', 'resuming', 'live', 'ended']);
-    expect(stop.status).toEqual({ kind: 'ended', reason: overflow });
-    expect(subscription.status).toBe(stop.status);
+    expect(subscription.status).toEqual({ kind: 'ended', reason: overflow });
   });
 
   it('reaches no removed listener; a listener that throws does not affect others', () => {
@@ -169,8 +151,7 @@ describe('the status of a subscription', () => {
   it('is a loop that a signal can end', async () => {
     const controller = new AbortController();
     const reading = (async () => {
-      for await (const _ of createUnsubscribe(subscription).statusChanges({ signal: controller.signal }))
-        void _;
+      for await (const _ of subscription.statusChanges({ signal: controller.signal })) void _;
     })();
     await nextTurn();
     controller.abort(new Error('enough'));

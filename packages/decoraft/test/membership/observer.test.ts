@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
-import { DecoraftError } from '../../src/base/index.js';
+import { DecoraftError, systemClock } from '../../src/base/index.js';
 import type { Cluster } from '../../src/client/index.js';
+import { Restorer } from '../../src/client/restorer.js';
 import { type MembershipChanges, type MembershipView, Observer } from '../../src/membership/index.js';
 
 const groupCreated = (version: number, group: string): MembershipChanges => ({
@@ -35,6 +36,8 @@ class ScriptedCluster {
       const closed = new Promise<void>((resolve) => (close = resolve));
       return {
         ready: Promise.resolve(),
+        status: { kind: 'live' },
+        onStatusChanged: () => undefined,
         close: () => Promise.resolve(close()),
         async *[Symbol.asyncIterator]() {
           yield* subscription?.events ?? [];
@@ -44,7 +47,13 @@ class ScriptedCluster {
       };
     };
     const query = (): Promise<unknown> => Promise.resolve(subscriptions[this.#at]?.view);
-    this.cluster = { subscribe, query } as unknown as Cluster;
+    const restorer = new Restorer({
+      clock: systemClock,
+      random: () => 0,
+      runAsUser: (attempt) => attempt(),
+      warn: () => undefined,
+    });
+    this.cluster = { subscribe, query, declare: restorer.declare.bind(restorer) } as unknown as Cluster;
   }
 }
 

@@ -18,7 +18,7 @@ const MIN_LISTENING_MS = 1_000;
 const MAX_LISTENING_MS = 40_000;
 /** Probability that a read uses the token of another client. */
 const TOKENS = 0.3;
-/** Delay before a client subscribes again or renews its session. */
+/** Delay before a client subscribes again. */
 const RETURNING_MS = 500;
 /** A consumer that is occasionally slow. */
 const DIGESTING = 0.02;
@@ -31,8 +31,6 @@ export interface ClientLoadOptions {
   readonly recorder: HistoryRecorder<Call, Answer>;
   readonly keys: readonly [string, ...string[]];
   readonly random: Random;
-  /** Whether the client renews expired sessions explicitly. */
-  readonly renewsByHand: boolean;
   /** Latest tokens of all clients by name, for use by other clients. */
   readonly tokens: Map<string, SeenToken>;
 }
@@ -56,8 +54,6 @@ export class ClientLoad {
   #subscriptions = 0;
   #listener: Listener | undefined;
   #isFinishing = false;
-  /** The session has expired and was not renewed yet. */
-  #hasExpired = false;
   #lanes: Promise<unknown> = Promise.resolve();
 
   constructor(options: ClientLoadOptions) {
@@ -66,7 +62,6 @@ export class ClientLoad {
   }
 
   start(): void {
-    if (this.#options.renewsByHand) this.#options.cluster.on('sessionExpired', () => void this.#renew());
     this.#lanes = Promise.all([
       this.#lane(() => this.#commands()),
       this.#lane(() => this.#commands()),
@@ -110,16 +105,6 @@ export class ClientLoad {
     }
   }
 
-  /** Expired sessions must be renewed explicitly. */
-  async #renew(): Promise<void> {
-    const { cluster, random } = this.#options;
-    this.#hasExpired = true;
-    await pause(random() * RETURNING_MS);
-    this.#hasExpired = false;
-    // If that takes too long, the next command opens a new session.
-    await cluster.renewSession().catch(() => undefined);
-  }
-
   async #commands(): Promise<void> {
     const count = this.#options.random() < BURSTS ? BURST : 1;
     await Promise.all(Array.from({ length: count }, () => this.#command(this.#draw(), this.#timeoutMs())));
@@ -142,11 +127,9 @@ export class ClientLoad {
   async #command(call: CommandCall, timeoutMs: number): Promise<string | undefined> {
     const { cluster, name, recorder, tokens } = this.#options;
     const open = recorder.invoke(name, call);
-    const hadExpired = this.#hasExpired;
     try {
       const written = await this.#send(this.#journal.with({ timeoutMs }), call);
       open.returned(written);
-      if (hadExpired) throw new Error(`command ${call.number} of ${name} was applied without a session`);
       this.#texts.set(call.key, written.text);
       tokens.set(name, { token: cluster.readToken(), index: written.index });
       return undefined;

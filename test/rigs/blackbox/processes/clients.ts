@@ -25,16 +25,15 @@ await start().catch(fail);
 
 async function start(): Promise<void> {
   const { addresses, clients, keys, seed } = options;
-  for (const { name, renewsByHand, sessionTimeoutMs, routes } of clients) {
+  for (const { name, sessionTimeoutMs, routes } of clients) {
     const transport = rewired(routes);
     const cluster = await connect(addresses, {
       transport,
       sessionTimeoutMs,
-      onSessionExpired: renewsByHand ? 'fail' : 'renew',
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
     });
     const random = seededRandom(stableHash(`${seed} ${name}`));
-    loads.push(new ClientLoad({ name, cluster, recorder, keys, random, renewsByHand, tokens }));
+    loads.push(new ClientLoad({ name, cluster, recorder, keys, random, tokens }));
   }
   for (const load of loads) load.start();
   sendToParent({ kind: 'connected' });

@@ -69,6 +69,11 @@ export class Listener {
 
   #listenTo(unsubscribe: Unsubscribe): void {
     this.#stop = unsubscribe;
+    // The history describes subscriptions without gaps, so a gap ends this one.
+    unsubscribe.onGap((cause) => {
+      this.#ended(cause);
+      return unsubscribe().catch(() => undefined);
+    });
     void unsubscribe.ended.then((reason) => reason && this.#ended(reason));
   }
 

@@ -8,7 +8,6 @@ export interface ClientsOptions {
     readonly name: string;
     readonly routes: Routes;
     readonly sessionTimeoutMs: number;
-    readonly renewsByHand: boolean;
   }[];
   readonly keys: readonly [string, ...string[]];
   /** File for the history at the end: one operation per line, as JSON. */

@@ -17,7 +17,7 @@ async function token() {
 }
 
 await fetch('/api/login?ada');
-const cluster = await connect([`ws://${location.host}/db`], { token, onSessionExpired: 'renew' });
+const cluster = await connect([`ws://${location.host}/db`], { token });
 const notes = new NotesClient(cluster, 'notes');
 cluster.on('reset', ({ reason }) =>
   page.resets.push({ reason, shown: page.shown.length, sent: page.sent.length }),

@@ -13,7 +13,7 @@ async function openPage() {
   const login = await auth.getSession();
   if (!login) return <Login />;
   const address = `${location.origin.replace('http', 'ws')}/db`;
-  const cluster = await connect([address], { token: fetchToken, onSessionExpired: 'renew' });
+  const cluster = await connect([address], { token: fetchToken });
   // The login has ended or changed, perhaps in another tab.
   cluster.on('reset', () => location.reload());
   return <App app={createAppClient(cluster)} user={login.user} />;

@@ -8,7 +8,16 @@ import {
 } from 'decoraft/generated/client';
 import type { PageOptions } from '../../support/checks.js';
 import type { Data } from '../../support/data.js';
-import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from '../map-index.js';
+import type {
+  EphemeralEnd,
+  EphemeralEntry,
+  KeyPage,
+  MapChange,
+  MapEntry,
+  MapPage,
+  SetCondition,
+  SetOptions,
+} from '../map-index.js';
 import type { ReplicatedMap } from '../replicated-map.machine.js';
 import { TABLE } from './replicated-map.table.js';
 
@@ -62,6 +71,23 @@ export class ReplicatedMapClient extends MachineClient {
     listener?: (value: MapChange) => void,
   ): Subscription<MapChange> | Promise<Unsubscribe> {
     return this.subscribe('onPrefixChanged', [prefix], listener);
+  }
+
+  /**
+   * Notifies when an entry from `setEphemeral` expires, or when another session deletes or replaces it.
+   * @see {@link ReplicatedMap.onEphemeralEnded}
+   */
+  onEphemeralEnded(session: number): Subscription<EphemeralEnd>;
+  /**
+   * Notifies when an entry from `setEphemeral` expires, or when another session deletes or replaces it.
+   * @see {@link ReplicatedMap.onEphemeralEnded}
+   */
+  onEphemeralEnded(session: number, listener: (value: EphemeralEnd) => void): Promise<Unsubscribe>;
+  onEphemeralEnded(
+    session: number,
+    listener?: (value: EphemeralEnd) => void,
+  ): Subscription<EphemeralEnd> | Promise<Unsubscribe> {
+    return this.subscribe('onEphemeralEnded', [session], listener);
   }
 
   /**
@@ -146,6 +172,31 @@ export class ReplicatedMapClient extends MachineClient {
    */
   setIfVersion(key: string, version: number, value: Data, options?: SetOptions): Promise<number | undefined> {
     return this.command('setIfVersion', [key, version, value, options]);
+  }
+
+  /**
+   * Sets an ephemeral entry that its client keeps track of. `ReplicatedMapClient` calls this for `ephemeral: true`.
+   *
+   * @returns `undefined` if the condition does not hold.
+   * @see {@link ReplicatedMap.setEphemeral}
+   */
+  setEphemeral(
+    key: string,
+    value: Data,
+    options: { readonly ttlMs?: number },
+    condition?: SetCondition,
+  ): Promise<{ readonly entry: EphemeralEntry; readonly previous: Data | undefined } | undefined> {
+    return this.command('setEphemeral', [key, value, options, condition]);
+  }
+
+  /**
+   * Sets an entry of `setEphemeral` again, in the caller's new session. Can be repeated.
+   *
+   * @returns `undefined` if the entry was deleted or replaced, its time to live has ended, or its key is taken.
+   * @see {@link ReplicatedMap.restoreEphemeral}
+   */
+  restoreEphemeral(key: string, value: Data, id: number): Promise<EphemeralEntry | undefined> {
+    return this.command('restoreEphemeral', [key, value, id]);
   }
 
   /**

@@ -4,6 +4,7 @@
 export type ReplicatedMapState1 = {
   stored: Map<string, ReplicatedMapState1_StoredEntry>;
   cleared: Map<string, ReplicatedMapState1_StoredEntry>;
+  lapsed: Map<number, ReplicatedMapState1_StoredExpiry | undefined>;
   nowMs: number;
   pausedUntilMs: number;
   expiryTimer: { dueMs: number; timer: number } | undefined;
@@ -29,5 +30,6 @@ type ReplicatedMapState1_StoredEntry = {
   version: number;
   expiry: ReplicatedMapState1_StoredExpiry | undefined;
   owner: number | undefined;
+  id?: number;
 };
 type ReplicatedMapState1_StoredExpiry = { ttlMs: number; expiresAtMs: number };

@@ -6,6 +6,7 @@ export const TABLE = `
 machine ReplicatedMap
 sub onChanged(key: string): MapChange
 sub onPrefixChanged(prefix: string): MapChange
+sub onEphemeralEnded(session: number): EphemeralEnd
 qry get(key: string): Data | undefined
 qry getEntry(key: string): MapEntry | undefined
 qry has(key: string): boolean
@@ -15,6 +16,9 @@ qry keysPage(options?: PageOptions): KeyPage
 cmd set(key: string, value: Data, options?: SetOptions): Data | undefined
 cmd compareAndSet(key: string, expected: Data | undefined, value: Data, options?: SetOptions): boolean
 cmd setIfVersion(key: string, version: number, value: Data, options?: SetOptions): number | undefined
+cmd setEphemeral(key: string, value: Data, options: { ttlMs?: number },
+  condition?: SetCondition): { entry: EphemeralEntry; previous: Data | undefined } | undefined
+cmd restoreEphemeral(key: string, value: Data, id: number): EphemeralEntry | undefined
 cmd delete(key: string): Data | undefined
 cmd deleteIfVersion(key: string, version: number): boolean
 cmd touch(key: string, ttlMs?: number): boolean
@@ -24,6 +28,8 @@ cmd unwatch(watch: number): boolean
 internal cmd expire(): void
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |
   undefined> | Map<Data, Data> | Set<Data>
+type EphemeralEnd = { key: string; id: number; reason: "deleted" | "expired" | "replaced" }
+type EphemeralEntry = { id: number; session: number }
 type KeyPage = { keys: string[]; next?: string }
 type MapChange = { kind: "set"; key: string; value: Data; version: number } | { kind: "removed"; key: string;
   version: number; reason: RemovalReason }
@@ -31,5 +37,6 @@ type MapEntry = { key: string; value: Data; version: number; expiresAtMs?: numbe
 type MapPage = { entries: MapEntry[]; next?: string }
 type PageOptions = { prefix?: string; after?: string; limit?: number }
 type RemovalReason = "deleted" | "expired" | "session-ended"
+type SetCondition = { kind: "value"; expected?: Data | undefined } | { kind: "version"; version: number }
 type SetOptions = { ttlMs?: number; ephemeral?: boolean }
 `;

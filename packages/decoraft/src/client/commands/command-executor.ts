@@ -38,16 +38,13 @@ import { CommandPipeline } from './command-pipeline.js';
 import { FirstBatch } from './first-batch.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
-import { type OnSessionExpired, type SessionExpired, SessionManager } from './session.js';
+import { type SessionExpired, SessionManager } from './session.js';
 
 const TEMPORARY: ReadonlySet<ErrorCode> = new Set(['Unavailable', 'Indeterminate', 'Overloaded']);
 const PROPOSE = methodId(GROUP_METHOD.propose);
 export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
-  readonly onSessionExpired: OnSessionExpired;
   readonly reservedSession?: boolean;
-  /** The value of {@link CommandExecutor.isExpired} before the last reset. */
-  readonly isExpired?: boolean | undefined;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose session it uses. */
@@ -77,19 +74,19 @@ export class CommandExecutor {
   #expired: { readonly session: number; lastOrder: number } | undefined;
 
   constructor(options: CommandExecutorOptions) {
-    const { onSessionExpired: onExpired, ports, sessionTimeoutMs: timeoutMs } = options;
+    const { ports, sessionTimeoutMs: timeoutMs } = options;
     this.#options = options;
     this.#window = new InFlightWindow(options.window);
     this.#firstBatch = new FirstBatch(options, this.#queue, this.#window);
     this.#sessions = new SessionManager({
       timeoutMs,
-      onExpired,
       isReserved: options.reservedSession ?? false,
-      isExpired: options.isExpired,
       root: options.root && options.root.#sessions,
       propose: (proposal) => this.#proposeOpening(proposal),
     });
     this.#sessions.onExpired((event) => this.#expire(event));
+    // A child also has queued commands before it has joined the session.
+    options.root?.onExpired(({ error }) => this.#rejectQueued(error));
     this.#deadlines = new DeadlineTimer(ports.clock, (nowMs) => this.#rejectExpired(nowMs));
     onAbort(ports.closed, () => this.#close());
   }
@@ -97,11 +94,6 @@ export class CommandExecutor {
   /** The open session, if any. */
   get session(): SessionId | undefined {
     return this.#sessions.session;
-  }
-
-  /** Whether commands fail until {@link renewSession} is called. */
-  get isExpired(): boolean {
-    return this.#sessions.expired !== undefined;
   }
 
   /** The commands that have not settled. */
@@ -125,7 +117,7 @@ export class CommandExecutor {
     });
   }
 
-  /** Returns the open session, or opens one. Throws like {@link renewSession}, and `SessionExpired`. */
+  /** Returns the open session, or opens one. @throws DecoraftError `Unavailable` or `Overloaded` */
   openSession(): Promise<SessionId> {
     return this.#sessions.open();
   }
@@ -141,13 +133,6 @@ export class CommandExecutor {
     const cluster = getDetail(error, 'cluster');
     if (typeof cluster === 'number') this.#options.onNewCluster?.(cluster);
     this.#sessions.expire(session, error);
-  }
-
-  /** Opens a new session after the last one has expired. */
-  async renewSession(): Promise<void> {
-    this.#sessions.allowNew();
-    await this.#sessions.open();
-    this.#advance();
   }
 
   /** Queues a command for the batch of this turn. */
@@ -202,8 +187,7 @@ export class CommandExecutor {
   #add(command: PendingCommand): void {
     const { signal } = command.options;
     if (signal?.aborted) return command.reject(signal.reason);
-    const closedError = this.#getClosedError(command);
-    if (closedError) return command.reject(closedError);
+    if (this.#options.ports.closed.aborted) return command.reject(createClosedError(command.what));
     if (!this.#window.tryOpen(command.bytes))
       return command.reject(createTooManyError(command.what, this.#pending.size));
     if (this.#expired) this.#expired.lastOrder = Math.max(this.#expired.lastOrder, command.order);
@@ -251,17 +235,6 @@ export class CommandExecutor {
       const awaitsRefusal = reason === 'clusterChanged' && command.inFlight > 0;
       if (!awaitsRefusal) this.#cancel(command, command.createExpiredError(error));
     }
-  }
-
-  #getClosedError(command: PendingCommand): DecoraftError | undefined {
-    if (this.#options.ports.closed.aborted) {
-      return new DecoraftError(
-        'Unavailable',
-        `${command.what}: the connection is closed; the command was not sent`,
-      );
-    }
-    const { expired } = this.#sessions;
-    return expired && command.createExpiredError(expired);
   }
 
   #cancelOnAbort(command: PendingCommand, signal: AbortSignal): void {
@@ -325,11 +298,17 @@ export class CommandExecutor {
     this.#pipeline = undefined;
     pipeline?.expire(error);
     this.#abandonFirstBatch(error);
-    if (this.#sessions.expired) {
-      for (const command of this.#queue.toArray()) this.#cancel(command, command.createExpiredError(error));
-    } else if (this.#queue.size > 0) {
-      this.#advance();
-    }
+    this.#rejectQueued(error);
+    if (this.#queue.size > 0) this.#advance();
+  }
+
+  /**
+   * A queued command must not run in the next session: it may rely on a lock of the expired one, or on an earlier
+   * command that has failed. For `actAs`, see {@link #handleRejection}.
+   */
+  #rejectQueued(error: DecoraftError): void {
+    if (this.#options.user !== undefined) return;
+    for (const command of this.#queue.toArray()) this.#cancel(command, command.createExpiredError(error));
   }
 
   #cancel(command: PendingCommand, reason: unknown): void {
@@ -413,6 +392,10 @@ export class CommandExecutor {
     seen.note({ cluster, index: reply.index });
     return reply;
   }
+}
+
+function createClosedError(what: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${what}: the connection is closed; the command was not sent`);
 }
 
 function createTooManyError(what: string, count: number): DecoraftError {

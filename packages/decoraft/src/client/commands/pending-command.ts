@@ -152,12 +152,7 @@ export class PendingCommand {
     // After `Unauthenticated`, a caller would log in and repeat the command.
     const code = mayHaveHappened && cause.code === 'Unauthenticated' ? 'Indeterminate' : cause.code;
     const reset = getDetail(cause, 'reset');
-    // The node advises `renewSession()`, which does not concern the sessions of `actAs`.
-    const isReplaced = this.options.actAs !== undefined && reset === undefined;
-    const problem = isReplaced
-      ? "the user's session has ended, and the next call opens a new one"
-      : getErrorMessageWithoutCode(cause);
-    return new DecoraftError(code, `${what}: ${problem}; ${effect}`, {
+    return new DecoraftError(code, `${what}: ${getErrorMessageWithoutCode(cause)}; ${effect}`, {
       cause,
       data: { mayHaveHappened, ...(reset !== undefined && { reset }) },
       mayHaveHappened,

@@ -27,7 +27,7 @@ export class SessionDoubt {
 
   /** Aborts when the session falls into doubt or ends; `undefined` if it is in doubt now. */
   get signal(): AbortSignal | undefined {
-    this.#checkTime();
+    this.checkTime();
     return this.#certainty?.signal;
   }
 
@@ -38,7 +38,7 @@ export class SessionDoubt {
 
   /** Records the confirmation of a heartbeat that was sent at the monotonic time `sentMs`. */
   confirm(sentMs: number, timeoutMs: number): void {
-    this.#checkTime();
+    this.checkTime();
     this.#untilMs = Math.max(this.#untilMs, sentMs + CERTAIN_SHARE * timeoutMs);
     const leftMs = this.#untilMs - this.#clock.monotonicMs();
     if (leftMs <= 0) return;
@@ -56,7 +56,7 @@ export class SessionDoubt {
   }
 
   /** After a pause of the process, messages may be handled before the timer. */
-  #checkTime(): void {
+  checkTime(): void {
     if (this.#certainty && this.#clock.monotonicMs() >= this.#untilMs) this.#doubt();
   }
 

@@ -118,7 +118,7 @@ export class SessionKeepAlive {
     const { ports, session: getSession } = this.#options;
     const session = getSession();
     if (session === undefined) {
-      const message = 'this client has no session; run a command first, or call cluster.renewSession()';
+      const message = 'this client has no session; run a command first';
       throw new DecoraftError('SessionExpired', message);
     }
     const doubt = (this.#doubt ??= new SessionDoubt(session, ports.clock));
@@ -130,6 +130,11 @@ export class SessionKeepAlive {
       new DecoraftError('Unavailable', `no leader has confirmed the session ${describeTimeLimit(options)}`);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     return withTimeout(ports.clock, timeoutMs, confirmed, createError, options.signal);
+  }
+
+  /** Aborts the signal of {@link confirm} if its time has run out, without waiting for the timer. */
+  checkTime(): void {
+    this.#doubt?.checkTime();
   }
 
   /** Sends a heartbeat now; resolves when it was sent or has failed. Heartbeats are sent one at a time. */

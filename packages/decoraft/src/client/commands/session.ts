@@ -3,16 +3,7 @@ import type { OpenSessionProposal, Reply, SessionId } from '../../protocol/index
 import { getReplyValue } from '../connection/group-call.js';
 import { isTransient } from '../connection/retry.js';
 
-/**
- * Behaviour after the cluster has expired this client's session. `fail`: calls that need a session reject
- * with `SessionExpired` until `cluster.renewSession()` is called. `renew`: the next such call opens a new
- * session.
- */
-export type OnSessionExpired = 'fail' | 'renew';
-
-/**
- * A client's session has expired, which ends its subscriptions and drops the replies stored for its retries.
- */
+/** A client's session has expired, with its locks and the replies stored for its retries. */
 export interface SessionExpired {
   /** The ID of the session: the log index at which it was opened. */
   readonly session: number;
@@ -22,10 +13,7 @@ export interface SessionExpired {
 
 export interface SessionManagerOptions {
   readonly timeoutMs: number;
-  readonly onExpired: OnSessionExpired;
   readonly isReserved: boolean;
-  /** Whether a session before the last reset has ended, and no new session is allowed yet. */
-  readonly isExpired?: boolean | undefined;
   /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
   readonly root?: SessionManager | undefined;
   /** Commits a proposal outside any session, with retries. */
@@ -35,15 +23,11 @@ export interface SessionManagerOptions {
 type State =
   | { readonly kind: 'none' }
   | { readonly kind: 'opening'; readonly session: Promise<SessionId> }
-  | { readonly kind: 'open'; readonly session: SessionId }
-  | { readonly kind: 'expired'; readonly error: DecoraftError };
+  | { readonly kind: 'open'; readonly session: SessionId };
 
 const NONE: State = { kind: 'none' };
 
-/**
- * Manages the client's single session: opens it when it is first needed. After it has expired, opens another
- * one as {@link OnSessionExpired} says.
- */
+/** Manages the client's single session: opens one whenever it is needed and none is open. */
 export class SessionManager {
   readonly #options: SessionManagerOptions;
   readonly #events = new EventEmitter<{ expired: (event: SessionExpired) => void }>();
@@ -51,21 +35,12 @@ export class SessionManager {
 
   constructor(options: SessionManagerOptions) {
     this.#options = options;
-    if (options.isExpired && !options.root) {
-      const message = 'the session of the former login or cluster has ended; call cluster.renewSession()';
-      this.#state = { kind: 'expired', error: new DecoraftError('SessionExpired', message) };
-    }
     options.root?.onExpired(({ error, session }) => this.#end(session as SessionId, error));
   }
 
   /** The open session, if any. */
   get session(): SessionId | undefined {
     return this.#state.kind === 'open' ? this.#state.session : undefined;
-  }
-
-  /** The expiry error, while no new session may be opened. */
-  get expired(): DecoraftError | undefined {
-    return this.#state.kind === 'expired' ? this.#state.error : this.#options.root?.expired;
   }
 
   /** Calls `listener` for each session that the cluster has expired. */
@@ -76,23 +51,10 @@ export class SessionManager {
   /**
    * Returns the open session, or opens one; concurrent calls share it.
    *
-   * @throws DecoraftError `SessionExpired`, `Unavailable` or `Overloaded`
+   * @throws DecoraftError `Unavailable` or `Overloaded`
    */
   open(): Promise<SessionId> {
-    switch (this.#state.kind) {
-      case 'open':
-      case 'opening':
-        return Promise.resolve(this.#state.session);
-      case 'expired':
-        return Promise.reject(this.#state.error);
-      default:
-        return this.#open();
-    }
-  }
-
-  /** Allows a new session after the last one has expired. */
-  allowNew(): void {
-    if (this.#state.kind === 'expired') this.#state = NONE;
+    return this.#state.kind === 'none' ? this.#open() : Promise.resolve(this.#state.session);
   }
 
   /** Handles the expiry of a session, unless it is no longer the current one. */
@@ -103,8 +65,7 @@ export class SessionManager {
 
   #end(session: SessionId, error: DecoraftError): void {
     if (this.session !== session) return;
-    const { onExpired, root } = this.#options;
-    this.#state = onExpired === 'fail' && !root ? { kind: 'expired', error } : NONE;
+    this.#state = NONE;
     this.#events.emit('expired', { session, error });
   }
 

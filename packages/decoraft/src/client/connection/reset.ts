@@ -2,7 +2,8 @@ import { DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 
 /**
  * The user or the cluster of a connection has changed. Pending calls have failed, the session has ended with its
- * subscriptions and locks, and live queries have dropped their values and start again.
+ * locks and its loops over events, and live queries have dropped their values and start again. Callbacks and other
+ * declarations return, except after `userChanged`.
  */
 export interface Reset {
   /**

@@ -23,6 +23,11 @@ export class StatusTracker<Status> {
     return this.#current;
   }
 
+  /** Whether a listener or a loop follows the status. */
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0;
+  }
+
   /** @returns False if the status is the current one, or the current one is final. */
   become(status: Status): boolean {
     if (status === this.#current || this.#options.isFinal(this.#current)) return false;

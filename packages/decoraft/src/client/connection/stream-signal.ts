@@ -13,7 +13,7 @@ export function withStreamSignal(options: CallOptions): CallOptions {
 /** Makes the subscriptions that a callback opens end with a stream if, and only if, the callback itself does. */
 export function bindToStream<Value>(
   listener: (value: Value) => unknown,
-  { signal }: Pick<CallOptions, 'signal'>,
+  { signal }: { readonly signal?: AbortSignal | undefined },
 ): (value: Value) => unknown {
   const scope = signal ? undefined : findStreamScope();
   return (value) => runInStreamScope(scope, () => listener(value));

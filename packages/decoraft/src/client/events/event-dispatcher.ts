@@ -320,6 +320,11 @@ export class EventDispatcher implements SubscriptionFeed {
     return this.#heartbeats.confirm(options);
   }
 
+  /** See `SessionKeepAlive.checkTime`. */
+  checkSessionTime(): void {
+    this.#heartbeats.checkTime();
+  }
+
   /** Logs an error thrown by a listener. Without a logger, it surfaces as an uncaught exception. */
   report(thrown: unknown): void {
     const { logger } = this.#options;

@@ -21,7 +21,7 @@ import { StatusTracker } from '../connection/status-tracker.js';
  *
  * - `live`: a leader delivers events.
  * - `resuming`: no leader delivers events, because the subscription is being registered or the client is
- *   looking for the leader. No events are lost.
+ *   looking for the leader. No event is lost in silence: a loop throws, and a callback reports a gap.
  * - `ended`: final. `reason` is set if the cluster ended the subscription, and undefined if its owner did.
  */
 export type SubscriptionStatus =
@@ -48,8 +48,12 @@ export interface SubscriptionState {
   onStatusChanged(listener: (status: SubscriptionStatus) => void): () => void;
 }
 
-const LIVE: SubscriptionStatus = { kind: 'live' };
-const RESUMING: SubscriptionStatus = { kind: 'resuming' };
+export const LIVE: SubscriptionStatus = { kind: 'live' };
+export const RESUMING: SubscriptionStatus = { kind: 'resuming' };
+
+export function createSubscriptionStatus(): StatusTracker<SubscriptionStatus> {
+  return new StatusTracker({ first: RESUMING, isFinal: ({ kind }) => kind === 'ended', backlog: 1 });
+}
 
 /**
  * How many events are queued here for a slow consumer; later ones stay on the cluster until there is space.
@@ -59,23 +63,6 @@ const QUEUE_LIMIT = 4_096;
 /** Consumed events are acknowledged with the next heartbeat, or at once above these limits. */
 const URGENT_EVENTS = 256;
 const URGENT_BYTES = 256 * 1024;
-
-/**
- * Ends a subscription that uses a callback. Errors that the callback throws or rejects with are logged with
- * the `logger` of `connect`, or surface as uncaught exceptions if there is none; the subscription continues.
- * Promises returned by the callback are not awaited: use a loop if processing must apply back-pressure.
- */
-export interface Unsubscribe extends SubscriptionState {
-  /** Stops the callback at once; resolves when the cluster has removed the subscription. */
-  (): Promise<void>;
-  /**
-   * Resolves when the subscription has ended: to the reason if the cluster ended it, otherwise to
-   * `undefined`.
-   */
-  readonly ended: Promise<DecoraftError | undefined>;
-  /** Unsubscribes at the end of the block: `await using stop = await machine.onChanged(listener)`. */
-  [Symbol.asyncDispose](): Promise<void>;
-}
 
 /**
  * The events of one subscription as an async iterable: each event exactly once, in log order, across
@@ -116,7 +103,7 @@ export interface SubscriptionFeed {
   report(thrown: unknown): void;
 }
 
-/** A subscription in the client: filled by the event dispatcher, consumed by a loop or a callback. */
+/** A subscription in the client: filled by the event dispatcher, consumed by a loop. */
 export class ClientSubscription implements Subscription<unknown> {
   readonly #registered = createDeferred<void>();
   readonly #ended = createDeferred<DecoraftError | undefined>();
@@ -130,11 +117,7 @@ export class ClientSubscription implements Subscription<unknown> {
   /** Consumed and not acknowledged yet. */
   #unacknowledgedEvents = 0;
   #unacknowledgedBytes = 0;
-  readonly #status = new StatusTracker<SubscriptionStatus>({
-    first: RESUMING,
-    isFinal: ({ kind }) => kind === 'ended',
-    backlog: 1,
-  });
+  readonly #status = createSubscriptionStatus();
   #received: EventPosition = BEFORE_ALL_EVENTS;
   #consumed: EventPosition = BEFORE_ALL_EVENTS;
   /** Whether events were left on the cluster because the queue was full. */
@@ -304,20 +287,6 @@ export class ClientSubscription implements Subscription<unknown> {
   }
 
   /**
-   * Calls `listener` with every event. Events that arrived together are delivered in one turn of the event
-   * loop.
-   */
-  async deliverTo(listener: (value: unknown) => unknown): Promise<void> {
-    await this.ready;
-    while (await this.#waitForEvent()) {
-      for (let next = this.#take(); next; next = this.#take()) {
-        this.#callListener(listener, next);
-        this.#consume(next);
-      }
-    }
-  }
-
-  /**
    * Waits for an event; false at the end. Events received before an error are delivered before it, but not
    * after the owner closed the subscription.
    */
@@ -362,28 +331,6 @@ export class ClientSubscription implements Subscription<unknown> {
       this.#unacknowledgedEvents >= URGENT_EVENTS || this.#unacknowledgedBytes >= URGENT_BYTES,
     );
   }
-
-  /** Calls a listener and reports its errors, which never interrupt delivery. */
-  #callListener(listener: (value: unknown) => unknown, { value }: QueuedEvent): void {
-    try {
-      const result = listener(value());
-      if (result instanceof Promise) result.catch((thrown: unknown) => this.#feed.report(thrown));
-    } catch (thrown) {
-      this.#feed.report(thrown);
-    }
-  }
-}
-
-/** Wraps a subscription for callers that use a callback. */
-export function createUnsubscribe(subscription: ClientSubscription): Unsubscribe {
-  const unsubscribe = Object.assign(() => subscription.close(), {
-    ended: subscription.ended,
-    statusChanges: (options?: { readonly signal?: AbortSignal }) => subscription.statusChanges(options),
-    onStatusChanged: (listener: (status: SubscriptionStatus) => void) =>
-      subscription.onStatusChanged(listener),
-    [Symbol.asyncDispose]: () => subscription.close(),
-  });
-  return Object.defineProperty(unsubscribe, 'status', { get: () => subscription.status }) as Unsubscribe;
 }
 
 /** Ends the subscription when the signal aborts. Removes the listener when the subscription ends first. */

@@ -152,7 +152,7 @@ export function findForeignSessionError(
   const opener = metadata[SESSION_CLUSTER];
   if (opener === undefined || Number(opener) === cluster) return undefined;
   const message = 'the session belongs to another cluster; this one was recreated or restored from a backup';
-  return createRefusal('SessionExpired', `${message}; call cluster.renewSession() to open a new session`, {
+  return createRefusal('SessionExpired', `${message}; the next command opens a new session`, {
     cluster,
   });
 }

@@ -225,7 +225,7 @@ function isRetry({ sessions }: Replica, proposal: Proposal, count: number): bool
 function findNoEffect({ sessions, split, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
   const session = getSession(proposal);
   if (session !== undefined && !sessions.get(session)) {
-    const message = `session ${session} has expired; call cluster.renewSession() to open a new one`;
+    const message = `session ${session} has expired; the next command opens a new one`;
     return { kind: 'error', code: 'SessionExpired', message, data: NO_BYTES };
   }
   if (proposal.kind !== 'unsubscribe') return undefined;

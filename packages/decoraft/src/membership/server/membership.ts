@@ -166,7 +166,6 @@ export class Membership {
     signal.throwIfAborted();
     this.#cluster ??= connect([this.#server.address], {
       group: this.#raft.group,
-      onSessionExpired: 'renew',
       reservedSession: true,
       clock,
       logger,

@@ -138,7 +138,6 @@ export class ClusterView {
     const transport = server.dialAsNode(main.id, dialer);
     this.#cluster ??= connect([server.address], {
       clock,
-      onSessionExpired: 'renew',
       reservedSession: true,
       random,
       signal,

@@ -34,11 +34,12 @@ export class WeightsWatcher {
   static async open(cluster: Cluster, machine: string): Promise<WeightsWatcher> {
     const client = new ShardWeightsClient(cluster, machine);
     const weights = new WeightsWatcher();
-    weights.#follower = await ResumingWatcher.open({
-      subscribe: () => client.onWeightsChanged(),
+    weights.#follower = await ResumingWatcher.open(cluster, {
+      what: `the weights of ${machine}`,
+      subscribe: (options) => client.with(options).onWeightsChanged(),
       load: async () => weights.#load(await client.view()),
       apply: (view) => weights.#apply(view),
-      onCancelled: () => void weights.close(),
+      onEnd: () => void weights.close(),
     });
     return weights;
   }
@@ -54,7 +55,7 @@ export class WeightsWatcher {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#follower?.close();
+    await this.#follower?.close().catch(() => undefined);
   }
 
   #apply(view: WeightsView): void {

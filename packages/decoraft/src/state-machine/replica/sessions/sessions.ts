@@ -241,7 +241,7 @@ export class Sessions {
     if (!session) {
       throw new DecoraftError(
         'SessionExpired',
-        `session ${origin.session} has expired; call cluster.renewSession() to open a new one`,
+        `session ${origin.session} has expired; the next command opens a new one`,
       );
     }
     forgetAcknowledged(session, origin.acknowledged);

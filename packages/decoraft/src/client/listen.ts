@@ -1,0 +1,165 @@
+import {
+  createDeferred,
+  DecoraftError,
+  getErrorMessage,
+  Listeners,
+  type StopListening,
+  throwUncaught,
+} from '../base/index.js';
+import type { Cluster } from './cluster.js';
+import { bindToStream } from './connection/stream-signal.js';
+import {
+  createSubscriptionStatus,
+  LIVE,
+  RESUMING,
+  type SubscriptionState,
+  type SubscriptionStatus,
+} from './events/subscription.js';
+import { ResumingWatcher, type WatchedEvents } from './resuming-watcher.js';
+
+/**
+ * Ends a subscription that uses a callback. Until then, the client subscribes again whenever the cluster has lost
+ * the subscription: after an expired session, an overflow, a logout or a restore. See {@link onGap}.
+ *
+ * Errors that the callback throws or rejects with are logged with the `logger` of `connect`, or surface as uncaught
+ * exceptions if there is none; the subscription continues. Promises returned by the callback are not awaited: use
+ * a loop if processing must apply back-pressure.
+ */
+export interface Unsubscribe extends SubscriptionState {
+  /** Stops the callback at once; resolves when the cluster has removed the subscription. */
+  (): Promise<void>;
+  /**
+   * Calls `listener` once for each gap, which is a time whose events may have been missed. By then the client has
+   * subscribed again, so a query from the listener misses no later change. The call precedes the first event after
+   * the gap. Without a listener, a gap causes a warning.
+   *
+   * @param listener Receives the cause, usually `SessionExpired` or `SubscriptionOverflow`. Its errors are reported
+   *   like those of the callback.
+   * @returns A function that removes the listener.
+   */
+  onGap(listener: (cause: DecoraftError) => unknown): () => void;
+  /**
+   * Resolves when the subscription has ended for good. The result is `undefined` if you have unsubscribed or closed
+   * the connection. Otherwise it is the reason, such as `PermissionDenied`, `NotFound` for a deleted entity, or
+   * `Unauthenticated` after another user has logged in. Such an end causes a warning, unless your code has read this
+   * property or follows the status.
+   */
+  readonly ended: Promise<DecoraftError | undefined>;
+  /** Unsubscribes at the end of the block: `await using stop = await machine.onChanged(listener)`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * Calls `listener` with the events of a subscription, and subscribes again when the cluster has lost it. For
+ * libraries whose subscriptions take several steps; the callbacks of generated clients work like this already.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `listener` is a function; the errors of the first subscription.
+ */
+export async function listenTo<Event>(
+  cluster: Cluster,
+  events: WatchedEvents<Event>,
+  listener: (event: Event) => unknown,
+): Promise<Unsubscribe> {
+  const { what } = events;
+  if (typeof listener !== 'function')
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${what}: listener must be a function, got ${typeof listener}`,
+    );
+  const bound = bindToStream(listener, events);
+  const callback = new CallbackState(cluster, what);
+  const watcher = await ResumingWatcher.open(cluster, {
+    ...events,
+    load: (gap) => gap && callback.reportGap(gap),
+    apply: (event) => callback.call(bound, event),
+    onCurrentChanged: (isCurrent) => callback.setLive(isCurrent),
+    onEnd: (reason) => callback.end(reason),
+  });
+  callback.setLive(watcher.isCurrent);
+  return createUnsubscribe(callback, () => {
+    const closing = watcher.close();
+    callback.end(undefined);
+    return closing;
+  });
+}
+
+/** The status, the gaps and the end of a callback, across all its subscriptions. */
+class CallbackState implements SubscriptionState {
+  readonly #cluster: Cluster;
+  readonly #what: string;
+  readonly #status = createSubscriptionStatus();
+  readonly #gapListeners = new Listeners<[DecoraftError]>();
+  readonly #ended = createDeferred<DecoraftError | undefined>();
+  #isEndAwaited = false;
+
+  constructor(cluster: Cluster, what: string) {
+    this.#cluster = cluster;
+    this.#what = what;
+  }
+
+  get status(): SubscriptionStatus {
+    return this.#status.current;
+  }
+
+  get ended(): Promise<DecoraftError | undefined> {
+    this.#isEndAwaited = true;
+    return this.#ended.promise;
+  }
+
+  statusChanges({ signal }: { readonly signal?: AbortSignal } = {}): AsyncIterable<SubscriptionStatus> {
+    return this.#status.changes(signal);
+  }
+
+  onStatusChanged(listener: (status: SubscriptionStatus) => void): StopListening {
+    return this.#status.onChanged((status) => this.call(listener, status));
+  }
+
+  onGap(listener: (cause: DecoraftError) => unknown): StopListening {
+    return this.#gapListeners.add((cause) => this.call(listener, cause));
+  }
+
+  setLive(isLive: boolean): void {
+    this.#status.become(isLive ? LIVE : RESUMING);
+  }
+
+  reportGap(cause: DecoraftError): void {
+    if (this.#gapListeners.size > 0) return this.#gapListeners.emit(cause);
+    const advice = 'to catch up, pass a listener to onGap of the function that unsubscribes';
+    this.#cluster.warn(`${this.#what}: subscribed again, but events may have been missed; ${advice}`, cause);
+  }
+
+  end(reason: DecoraftError | undefined): void {
+    const isObserved = this.#isEndAwaited || this.#status.hasListeners;
+    if (!this.#status.become({ kind: 'ended', reason })) return;
+    this.#ended.resolve(reason);
+    if (reason && !isObserved)
+      this.#cluster.warn(`${this.#what}: the callback receives no more events`, reason);
+  }
+
+  /** Calls a listener of the application and reports its errors, which never interrupt delivery. */
+  call<Value>(listener: (value: Value) => unknown, value: Value): void {
+    try {
+      const result = listener(value);
+      if (result instanceof Promise) result.catch((thrown: unknown) => this.#report(thrown));
+    } catch (thrown) {
+      this.#report(thrown);
+    }
+  }
+
+  #report(thrown: unknown): void {
+    const { logger } = this.#cluster;
+    if (!logger) return throwUncaught(thrown);
+    logger.log('error', 'a listener threw an error', { reason: getErrorMessage(thrown), err: thrown });
+  }
+}
+
+function createUnsubscribe(callback: CallbackState, stop: () => Promise<void>): Unsubscribe {
+  const unsubscribe = Object.assign(stop, {
+    onGap: callback.onGap.bind(callback),
+    onStatusChanged: callback.onStatusChanged.bind(callback),
+    statusChanges: callback.statusChanges.bind(callback),
+    [Symbol.asyncDispose]: stop,
+  });
+  const getters = { ended: { get: () => callback.ended }, status: { get: () => callback.status } };
+  return Object.defineProperties(unsubscribe, getters) as Unsubscribe;
+}
