@@ -1,4 +1,5 @@
-import type { ChildProcess } from 'node:child_process';
+import { type ChildProcess, execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { CURRENT_MEMBER } from 'decoraft';
 import { type Cluster, connect } from 'decoraft/client';
 import {
@@ -123,6 +124,21 @@ describe('members of a cluster', { tags: 'long' }, () => {
   });
 });
 
+it('SIGTERM closes the members of a process before its node', async () => {
+  const program = `
+    import { connect } from 'decoraft/client';
+    import { Member } from 'decoraft/membership';
+    import { startNode } from 'decoraft/server';
+
+    const peers = ${JSON.stringify(await freePeers(['a']))};
+    await startNode({ id: 'a', peers, dataDir: ':memory:', machines: {}, membership: true });
+    const member = await Member.join(await connect([peers.a]), { id: 'ada', address: 'here:1' });
+    process.on('exit', () => console.log(member.end, 'at version ' + member.version));
+    process.kill(process.pid, 'SIGTERM');`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
+  expect(stdout).toBe('closed at version 2\n');
+});
+
 describe('observers of the membership', { tags: 'long' }, () => {
   it('receive every change exactly once and in version order under concurrent changes', async () => {
     const nodes = await startCluster('a', 'b', 'c');
@@ -179,8 +195,8 @@ describe('observers of the membership', { tags: 'long' }, () => {
         observer.onGroupLeaderChanged(group, listener),
       ]),
     ];
-    const member = await join(nodes, { id: 'm', groups: ['g', 'h'] });
-    await join(nodes, { id: 'm', groups: ['g'] });
+    await (await join(nodes, { id: 'm', groups: ['g', 'h'] })).close();
+    await (await join(nodes, { id: 'm', groups: ['g'] })).close();
     const registry = new MemberRegistryClient(await client(nodes), MEMBER_REGISTRY_NAME);
     await registry.deleteGroup('g');
     const { version } = await registry.leave('m');
@@ -190,7 +206,6 @@ describe('observers of the membership', { tags: 'long' }, () => {
     for (const stop of stops) stop();
     await observer.reached((await registry.createGroup('i')).version);
     expect(notifications.length).toBe(changes.length - 1);
-    await member.close();
   });
 
   it('await a version for at most their timeout', async () => {

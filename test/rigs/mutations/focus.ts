@@ -88,6 +88,7 @@ export const FOCUS = {
   maps: `maps ${COLLECTION_FAULTS}`,
   // The leader changes often, and every heartbeat can reach it.
   heartbeats: 'members kill transfer=8 nodes=3 clients=3 faultEveryMs=500',
+  rivals: 'members rivals transfer nodes=3 clients=3 thinkMs=40 durationMs=14000',
   migrations: 'versions newField=0 kill restartShare=0.4 upgradeAtMs=1500 nodes=3 clients=3 durationMs=4000',
   liveJoins: 'live-joins nodes=3 clients=3 thinkMs=40 durationMs=2000 transfer snapshot',
   logins: 'logins nodes=1 clients=3 thinkMs=40 durationMs=2000',

@@ -15,6 +15,7 @@ import { INDEXES } from './list/indexes.js';
 import { LINKED_REPAIRS } from './list/linked-repairs.js';
 import { LOG } from './list/log.js';
 import { LOGINS } from './list/logins.js';
+import { MEMBERS } from './list/members.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { MEMOS } from './list/memos.js';
 import { NESTED_CALLS } from './list/nested-calls.js';
@@ -66,6 +67,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SEMANTICS,
   ...VERIFICATION,
   ...COLLECTIONS,
+  ...MEMBERS,
   ...LOGINS,
   ...SNAPSHOTS,
   ...READS,

@@ -47,7 +47,7 @@ export interface Part
     Pick<Extension, 'description' | 'expectsDivergence' | 'openSandbox'> {
   readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
-  readonly use?: (context: WorkloadContext) => User;
+  readonly use?: (context: WorkloadContext) => User | readonly User[];
   /** A step of the operator; called every 100 ms during the faults. */
   operate?(stage: Stage): void;
   /** Called when the faults end. */

@@ -97,6 +97,10 @@ test.each(seeds(1))('no member considers itself online while others see it offli
   expectNoViolation(seed, 'members', NETWORK_FAULTS),
 );
 
+test.each(seeds(1))('no two processes lead a group, or hold leases under one ID: seed %i', (seed) =>
+  expectNoViolation(seed, 'members rivals', NETWORK_FAULTS),
+);
+
 test.each(seeds(1))(
   'a leader change takes no member offline, and a migration loses nothing: seed %i',
   (seed) => expectNoViolation(seed, 'members versions newField=0', NODE_FAULTS),

@@ -31,6 +31,8 @@ export class Workers {
   /** One function for each call of {@link stop} that is waiting. */
   readonly #onIdle = new Set<() => void>();
 
+  readonly #farewells = new Set<() => Promise<void>>();
+
   /** @internal */
   constructor(clock: Clock, parent?: Workers) {
     this.#clock = clock;
@@ -76,6 +78,29 @@ export class Workers {
     await withTimeout(this.#clock, timeoutMs, idle, () => new Error('timed out')).catch(() => undefined);
     this.#onIdle.delete(onIdle);
     return Array.from(this.#running, ({ what }) => what);
+  }
+
+  /**
+   * Registers the last call of an object that should outlast the workers, such as a member.
+   *
+   * @param farewell Must make its call before any `await`, with a short timeout, and never reject.
+   * @returns A function that removes it.
+   * @internal
+   */
+  addFarewell(farewell: () => Promise<void>): () => void {
+    for (const owner of this.#owners) owner.#farewells.add(farewell);
+    return () => {
+      for (const owner of this.#owners) owner.#farewells.delete(farewell);
+    };
+  }
+
+  /**
+   * Starts the calls of {@link addFarewell}, and returns their promises.
+   *
+   * @internal
+   */
+  sayFarewells(): readonly Promise<void>[] {
+    return [...this.#farewells].map((farewell) => farewell());
   }
 
   #add(worker: Worker): void {

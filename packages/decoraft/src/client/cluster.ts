@@ -297,6 +297,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
+   * Identifies the cluster that has sent the latest responses; 0 before the first.
+   *
+   * @internal
+   */
+  get clusterId(): number {
+    return this.#epoch.seen.cluster;
+  }
+
+  /**
    * Waits of this client, the oldest first: for a connection, responses to calls, a leader that delivers
    * events. Waits longer than 5 s are logged with the `logger` of `connect`.
    */
@@ -551,7 +560,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Closes gracefully: stops the {@link workers} and waits for their running jobs, rejects new calls with
+   * Closes gracefully: stops the {@link workers} and waits for their running jobs, closes its members, rejects new calls with
    * `Cancelled`, waits until pending calls settle, acknowledges consumed events, then closes. May be called
    * repeatedly. A job that awaits `drain` waits for itself, until the timeout.
    *
@@ -566,7 +575,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /**
    * Closes at once: rejects pending calls with `Cancelled`, although their commands may still be applied.
-   * Then closes the session, which ends all subscriptions, and the sockets. May be called repeatedly, also
+   * Then closes its members, the session, which ends all subscriptions, and the sockets. May be called repeatedly, also
    * while draining.
    */
   close(): Promise<void> {
@@ -584,14 +593,18 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
         this.logger?.log('warn', describeUnfinished(unfinished, 'timeoutMs', timeoutMs));
     }
     if (this.#closed) return this.#closed;
+    const farewells = this.workers.sayFarewells();
     this.#monitor.become('draining');
-    await Promise.all([this.#calls.drain(), this.#groups.drain(timeoutMs)]);
+    await Promise.all([...farewells, this.#calls.drain(), this.#groups.drain(timeoutMs)]);
     if (!this.#closed) await Promise.allSettled(this.root.all.map(({ events }) => events.acknowledge()));
     await this.close();
   }
 
   async #close(): Promise<void> {
+    this.#calls.cancelPending();
+    const farewells = this.workers.sayFarewells();
     this.#restorer.handleStatus('closed');
+    if (farewells.length > 0) await Promise.all([...farewells, this.#calls.drain()]);
     this.#calls.close();
     this.#closing.abort();
     this.#memberRefresher.stop();

@@ -2,12 +2,13 @@
  * # Membership
  *
  * Tracks which processes are online, their groups, and each group's leader. Works in any process with a
- * client, including browsers. Members that go offline stay members until they leave or are removed.
+ * client, including browsers. A member that goes offline stays in the list, unless its ID was generated.
  *
  * 1. `records.ts`: members, groups and the eleven kinds of change.
  * 2. `registry/`: the state machine that makes all decisions.
- * 3. `member.ts`: joins, sends heartbeats and holds a lease. `observer.ts`: follows all changes.
- * 4. `heartbeats/`, `server/`: the service and failure detector on the nodes.
+ * 3. `member.ts`: joins, and holds the lease of `lease.ts`. `observer.ts`: follows all changes.
+ * 4. `local-members.ts`: keeps an observer that lags from naming a member of its own process as a leader.
+ * 5. `heartbeats/`, `server/`: the sender of heartbeats, and the service and failure detector on the nodes.
  */
 export type { StopListening } from '../base/index.js';
 export { Member, type MemberEvents, type MemberOptions, type MembershipEnd } from './member.js';

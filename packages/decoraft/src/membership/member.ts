@@ -4,38 +4,22 @@ import {
   DecoraftError,
   emitSafely,
   EventEmitter,
-  hasCode,
-  systemClock,
+  sleep,
   type Timer,
-  unreachable,
 } from '../base/index.js';
-import type { Cluster } from '../client/index.js';
-import { HeartbeatsClient } from './heartbeats/generated/heartbeats.client.js';
+import type { Cluster, Declared, Reset } from '../client/index.js';
+import { HeartbeatSender } from './heartbeats/heartbeat-sender.js';
+import { type LeaseInstant, MemberLease } from './lease.js';
+import { addLocalMember } from './local-members.js';
 import {
   type HeartbeatResponse,
-  heartbeatServiceName,
   type JoinRequest,
+  type JoinResponse,
   MEMBER_REGISTRY_NAME,
   type MemberIncarnation,
   type MembershipResponse,
 } from './records.js';
 import { MemberRegistryClient } from './registry/generated/member-registry.client.js';
-
-/**
- * Duration of a lease as a fraction of the member's timeout. The rest allows for clocks that run at different
- * speeds.
- */
-const LEASE_FRACTION = 0.75;
-
-/** A time on both clocks of this process. */
-export interface LeaseInstant {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
-}
-
-const HEARTBEATS_PER_TIMEOUT = 5;
-/** After a failed connection to the leader, heartbeats go through other nodes for this long. */
-const UNREACHABLE_MS = 10_000;
 
 /** Options of {@link Member.join}. */
 export interface MemberOptions {
@@ -46,9 +30,11 @@ export interface MemberOptions {
   /** Application data about the member; at most 4,096 characters in total. */
   readonly metadata?: Readonly<Record<string, string>>;
   /**
-   * ID that the member keeps across restarts; at most 256 characters. Default: a new, unique ID. If the ID
-   * already belongs to a member, this process takes its place at once, and the other one ends with the reason
-   * `replaced`.
+   * ID that the member keeps across restarts; at most 256 characters. If another process is online under the ID,
+   * that process ends with the reason `replaced`, and the join waits until its lease has run out.
+   *
+   * Default: a new, unique ID. Such a member is removed from the list when it goes offline, because no other
+   * process is going to take its place.
    */
   readonly id?: string;
   /**
@@ -56,7 +42,7 @@ export interface MemberOptions {
    * 5,000. Five heartbeats are sent in that time.
    */
   readonly timeoutMs?: number;
-  /** Cancels joining. Has no effect afterwards. */
+  /** Cancels joining, but does not undo the replacement of another process. Has no effect afterwards. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;
 }
@@ -65,15 +51,14 @@ export interface MemberOptions {
 export type MembershipEnd =
   /** {@link Member.leave} was called. */
   | 'left'
-  /**
-   * {@link Member.close} was called, or the connection to the cluster was closed. The member will be taken
-   * offline.
-   */
+  /** {@link Member.close} was called, or the connection to the cluster was closed. */
   | 'closed'
   /** Another process joined under the same ID. */
   | 'replaced'
   /** Another process removed the member. */
-  | 'removed';
+  | 'removed'
+  /** Another user has logged in on the connection, or the cluster refuses the member for good. */
+  | 'failed';
 
 /** Events of a {@link Member}. Errors thrown by listeners surface as uncaught exceptions. */
 export interface MemberEvents {
@@ -83,91 +68,125 @@ export interface MemberEvents {
   offline: (change: { readonly version: number }) => void;
   /** The member is online again since `version`. Follows `offline` immediately. */
   online: (change: { readonly version: number }) => void;
-  /** The member stopped sending heartbeats. To be a member again, call {@link Member.join}. */
-  ended: (end: { readonly reason: MembershipEnd }) => void;
+  /**
+   * The member has ended, and never joins again by itself. `error` is missing for `left` and `closed`. For the
+   * other reasons, the process prints a warning if this event has no listener.
+   */
+  ended: (end: { readonly reason: MembershipEnd; readonly error?: DecoraftError }) => void;
 }
 
 const DEFAULT_TIMEOUT_MS = 5_000;
+/** Limits how long a member that closes tries to report that. Otherwise its lease runs out. */
+const CLOSE_TIMEOUT_MS = 2_000;
+/** How often a join checks whether the earlier process of its ID is offline. */
+const WAIT_INTERVAL_MS = 200;
 
-interface JoinedMember {
-  readonly address: string;
-  readonly clock: Clock;
-  readonly lease: MemberLease;
-  readonly member: MemberIncarnation;
-  readonly onlineVersion: number;
-  readonly timeoutMs: number;
-  readonly version: number;
+type Joined = Extract<JoinResponse, { kind: 'joined' }>;
+type Acknowledgement = Extract<HeartbeatResponse, { kind: 'heard' }>;
+
+/** The outcome of {@link register}, and the time at which its last request was sent. */
+interface Registration {
+  readonly response: Exclude<JoinResponse, { kind: 'waiting' }>;
+  readonly sentAt: LeaseInstant;
 }
 
 /**
  * Makes this process a member: sends heartbeats from {@link Member.join} until it leaves or is closed. Any
- * process with a client can join, also several times under different IDs.
+ * process with a client can join, also several times under different IDs. If the cluster loses the member, for
+ * example in a restore, the member joins again with the same ID, incarnation and groups.
  */
 export class Member extends EventEmitter<MemberEvents> {
   readonly id: string;
   readonly address: string;
-  /** Grows with each join under the same ID, so it can serve as a fencing token. */
+  /** Grows with each process that joins under the same ID, so it can serve as a fencing token. */
   readonly incarnation: number;
   /** Valid while this process may assume that the member is online. */
   readonly lease: MemberLease;
+  readonly #cluster: Cluster;
   readonly #registry: MemberRegistryClient;
-  readonly #heartbeats: HeartbeatSender;
   readonly #clock: Clock;
-  #version: number;
-  #onlineVersion: number;
+  readonly #request: JoinRequest;
+  readonly #declaration: Declared;
+  /** Undo what the constructor has registered. */
+  readonly #stops: readonly (() => void)[];
+  /** `undefined` while the member joins again, and after its end. */
+  #heartbeats: HeartbeatSender | undefined;
+  /** The cluster to which the versions below belong. */
+  #clusterId = 0;
+  #version = 0;
+  #onlineVersion = 0;
+  /** See `LocalMember.fenceVersion`. */
+  #fenceVersion = 0;
+  #groups: readonly string[] = [];
+  /** Whether the member has joined again, and has yet to emit `online`. */
+  #isReturning = false;
   #end: MembershipEnd | undefined;
+  /** Set until the expiry of the lease is reported. */
   #leaseTimer: Timer | undefined;
   #leaving: Promise<MembershipResponse> | undefined;
+  #closing: Promise<void> | undefined;
 
   private constructor(
     cluster: Cluster,
-    { address, clock, lease, member, onlineVersion, timeoutMs, version }: JoinedMember,
+    clock: Clock,
+    request: JoinRequest,
+    joined: Joined,
+    lease: MemberLease,
   ) {
     super();
-    this.id = member.id;
-    this.address = address;
-    this.incarnation = member.incarnation;
+    this.id = joined.member.id;
+    this.address = request.address;
+    this.incarnation = joined.member.incarnation;
     this.lease = lease;
+    this.#cluster = cluster;
     this.#clock = clock;
+    this.#request = { ...request, metadata: joined.member.metadata, ...this.#identity };
     this.#registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME);
-    this.#version = version;
-    this.#onlineVersion = onlineVersion;
-    this.#heartbeats = new HeartbeatSender({
-      cluster,
-      clock,
-      lease,
-      member,
-      timeoutMs,
-      onResponse: (response) => this.#handleResponse(response),
-      onCancelled: () => this.#finish('closed'),
+    this.#declaration = cluster.declare({
+      what: `member ${this.id}`,
+      restore: (signal) => this.#joinAgain(signal),
+      onEnd: (error) => this.#finish(error ? 'failed' : 'closed', error),
     });
-    this.#watchLease();
-    this.#heartbeats.start();
+    const handleReset = ({ error, reason }: Reset): void => {
+      if (reason === 'clusterChanged') this.#handleLoss(error);
+    };
+    cluster.on('reset', handleReset);
+    this.#stops = [
+      () => cluster.off('reset', handleReset),
+      cluster.workers.addFarewell(() => this.close()),
+      addLocalMember(cluster, this.id, () => ({
+        incarnation: this.incarnation,
+        clusterId: this.#clusterId,
+        fenceVersion: this.#fenceVersion,
+      })),
+    ];
+    this.#start(joined);
   }
 
   /**
-   * Joins the membership and starts to send heartbeats.
+   * Joins the membership and starts to send heartbeats. If another process is online under the same ID, this
+   * waits until that process has closed its member, or its `timeoutMs` has passed.
    *
    * @param cluster Client of the Raft group that keeps the membership; must stay open.
    * @throws DecoraftError `CommandRejected` with `data.code` `InvalidArgument` for invalid options or
-   *   `Overloaded` if the membership is full; `NotFound` if the nodes keep no membership; and the errors of
-   *   every command.
+   *   `Overloaded` if the membership is full; `NotFound` if the nodes keep no membership; `AlreadyExists` if a
+   *   later process joins under the same ID during the wait; and the errors of every command.
    */
   static async join(cluster: Cluster, options: MemberOptions): Promise<Member> {
-    const { address, clock = systemClock, groups = [], id, metadata = {}, signal } = options;
+    const { address, clock = cluster.ports.clock, groups = [], id, metadata = {}, signal } = options;
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const request: JoinRequest = { address, groups, metadata, timeoutMs, ...(id !== undefined && { id }) };
     const lease = new MemberLease(clock, timeoutMs);
-    const sentAt = lease.now();
-    const registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME, signal ? { signal } : {});
-    const { member: record, version } = await registry.join(request);
+    const { response, sentAt } = await register(cluster, request, { lease, signal });
+    if (response.kind !== 'joined') {
+      const message = `member ${id}: a later process has joined under this ID; give each process an ID of its own`;
+      throw new DecoraftError('AlreadyExists', message);
+    }
     lease.renew(sentAt);
-    const member = { id: record.id, incarnation: record.incarnation };
-    const { onlineVersion } = record;
-    return new Member(cluster, { address, clock, lease, member, onlineVersion, timeoutMs, version });
+    return new Member(cluster, clock, request, response, lease);
   }
 
-  /** Latest version of the membership that this member has received. */
+  /** Latest version of the membership that this member has received. Can go back after a restore. */
   get version(): number {
     return this.#version;
   }
@@ -180,7 +199,7 @@ export class Member extends EventEmitter<MemberEvents> {
     return this.#onlineVersion;
   }
 
-  /** Why the member stopped sending heartbeats; `undefined` while it sends them. */
+  /** Why the member has ended; `undefined` until then. */
   get end(): MembershipEnd | undefined {
     return this.#end;
   }
@@ -189,21 +208,30 @@ export class Member extends EventEmitter<MemberEvents> {
    * Joins a group, and creates it if it is missing. Has no effect if the member is already in the group.
    *
    * @throws DecoraftError `CommandRejected` with `data.code` `NotFound` if the member was replaced or
-   *   removed, `InvalidArgument` if the name is empty or longer than 256 characters, `Overloaded` if the
-   *   member is in 256 groups or the membership has 10,000.
+   *   removed, `Unavailable` if it is about to join the membership again, `InvalidArgument` if the name is empty
+   *   or longer than 256 characters, `Overloaded` if the member is in 256 groups or the membership has 10,000.
    */
   async joinGroup(group: string): Promise<MembershipResponse> {
-    return this.#recordVersion(await this.#registry.joinGroup(this.#identity, group));
+    const response = await this.#registry.joinGroup(this.#identity, group);
+    this.#recordGroups(response.version, [...new Set([...this.#groups, group])]);
+    return response;
   }
 
   /**
-   * Leaves a group. Has no effect if the member is not in the group.
+   * Leaves a group. Has no effect if the member is not in the group. If the member has led the group, its
+   * successor is only elected once no observer of this process names the member as the leader.
    *
    * @throws DecoraftError `CommandRejected` with `data.code` `NotFound` if the member was replaced or
-   *   removed.
+   *   removed, `Unavailable` if it is about to join the membership again.
    */
   async leaveGroup(group: string): Promise<MembershipResponse> {
-    return this.#recordVersion(await this.#registry.leaveGroup(this.#identity, group));
+    const { changed, version } = await this.#registry.leaveGroup(this.#identity, group);
+    this.#recordGroups(
+      version,
+      this.#groups.filter((other) => other !== group),
+    );
+    if (changed) await this.#confirmHandover(version);
+    return { changed, version: this.#version };
   }
 
   /**
@@ -219,9 +247,9 @@ export class Member extends EventEmitter<MemberEvents> {
    * @throws DecoraftError The errors of every command.
    */
   async leave(): Promise<void> {
-    if (this.#end === 'replaced' || this.#end === 'removed') return;
+    if (this.#end === 'replaced' || this.#end === 'removed') return this.close();
     this.#finish('left');
-    this.#leaving ??= this.#registry.leave(this.id, this.incarnation);
+    this.#leaving ??= this.#registry.resign(this.#identity, 'leave');
     try {
       this.#recordVersion(await this.#leaving);
     } catch (thrown) {
@@ -231,12 +259,22 @@ export class Member extends EventEmitter<MemberEvents> {
   }
 
   /**
-   * Stops sending heartbeats without leaving. The member is taken offline after its timeout and may join
-   * again.
+   * Ends the lease, and takes the member offline at once, so that a restart under the same ID need not wait. A
+   * member with a generated ID is removed. Draining or closing the connection also calls this.
+   *
+   * Never rejects. If no leader responds within 2 s, the member goes offline after its timeout.
    */
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.#finish('closed');
-    return Promise.resolve();
+    if (this.#end === 'left' || this.#end === 'failed') return;
+    this.#closing ??= this.#registry
+      .with({ timeoutMs: CLOSE_TIMEOUT_MS })
+      .resign(this.#identity, 'close')
+      .then(
+        (response) => this.#recordVersion(response),
+        () => undefined,
+      );
+    await this.#closing;
   }
 
   /** Calls {@link leave} at the end of an `await using` block. */
@@ -248,38 +286,100 @@ export class Member extends EventEmitter<MemberEvents> {
     return { id: this.id, incarnation: this.incarnation };
   }
 
-  #recordVersion(response: MembershipResponse): MembershipResponse {
-    this.#version = Math.max(this.#version, response.version);
-    return response;
-  }
-
-  #handleResponse(response: HeartbeatResponse): void {
-    if (this.#end !== undefined) return;
-    this.#version = Math.max(this.#version, response.version);
-    switch (response.kind) {
-      case 'heard':
-        return this.#handleAcknowledgement(response.onlineVersion);
-      case 'replaced':
-        return this.#finish('replaced');
-      case 'gone':
-        return this.#finish('removed');
-      default:
-        return unreachable(response);
-    }
-  }
-
-  #handleAcknowledgement(onlineVersion: number): void {
+  #start({ member, version }: Joined): void {
+    this.#clusterId = this.#cluster.clusterId;
+    this.#version = version;
+    this.#fenceVersion = version;
+    this.#onlineVersion = member.onlineVersion;
+    this.#groups = member.groups;
+    this.#heartbeats = new HeartbeatSender({
+      cluster: this.#cluster,
+      clock: this.#clock,
+      lease: this.lease,
+      member: this.#identity,
+      timeoutMs: member.timeoutMs,
+      onResponse: (response, sentAt) => this.#handleResponse(response, sentAt),
+      onDenied: (error) => this.#handleLoss(error),
+    });
     this.#watchLease();
-    if (onlineVersion <= this.#onlineVersion) return;
+    this.#heartbeats.start();
+  }
+
+  /** Ends the lease, and makes the connection register this member again. */
+  #handleLoss(cause: DecoraftError): void {
+    if (!this.#heartbeats) return;
+    const isExpiryReported = this.#leaseTimer === undefined;
+    this.#stop();
+    this.#declaration.restore(cause);
+    if (!isExpiryReported) this.#notify(() => this.emit('leaseExpired'));
+  }
+
+  /** Grants no lease, because the leader may still count from an earlier heartbeat. The next heartbeat does. */
+  async #joinAgain(signal: AbortSignal): Promise<void> {
+    const request = { ...this.#request, groups: this.#groups };
+    const { response } = await register(this.#cluster, request, { lease: this.lease, signal });
+    if (this.#end !== undefined) return;
+    if (response.kind !== 'joined') return this.#handleRevocation(response.kind);
+    // An acknowledged heartbeat reports the return, so that listeners of `online` find a valid lease.
+    this.#isReturning = true;
+    this.#start(response);
+  }
+
+  #recordVersion({ version }: { readonly version: number }): void {
+    this.#version = Math.max(this.#version, version);
+  }
+
+  /** Keeps the groups for {@link #joinAgain}. Responses to heartbeats and to commands can overtake each other. */
+  #recordGroups(version: number, groups: readonly string[]): void {
+    if (version >= this.#version) this.#groups = groups;
+    this.#recordVersion({ version });
+  }
+
+  #handleResponse(response: HeartbeatResponse, sentAt: LeaseInstant): void {
+    if (response.kind === 'replaced' || response.kind === 'removed')
+      return this.#handleRevocation(response.kind);
+    const isKnown = response.kind === 'heard' && response.cluster === this.#clusterId;
+    if (isKnown) this.#handleAcknowledgement(response, sentAt);
+    else this.#handleLoss(new DecoraftError('SessionExpired', `the cluster has lost member ${this.id}`));
+  }
+
+  #handleAcknowledgement(response: Acknowledgement, sentAt: LeaseInstant): void {
+    const { deposedVersion, groups, onlineVersion, version } = response;
+    this.#recordGroups(version, groups);
+    this.#fenceVersion = Math.max(this.#fenceVersion, onlineVersion);
+    if (deposedVersion > 0) void this.#confirmHandover(deposedVersion, this.#request.timeoutMs);
+    this.lease.renew(sentAt);
+    this.#watchLease();
+    if (onlineVersion <= this.#onlineVersion && !this.#isReturning) return;
+    this.#isReturning = false;
     this.#onlineVersion = onlineVersion;
     this.#notify(() => this.emit('offline', { version: onlineVersion - 1 }));
     this.#notify(() => this.emit('online', { version: onlineVersion }));
   }
 
+  /** Stops acting as a leader from before `version`, and reports that. Never rejects: heartbeats repeat it. */
+  async #confirmHandover(version: number, timeoutMs = CLOSE_TIMEOUT_MS): Promise<void> {
+    this.#fenceVersion = Math.max(this.#fenceVersion, version);
+    const confirming = this.#registry.with({ timeoutMs }).confirmHandover(this.#identity, version);
+    await confirming.then(
+      (response) => this.#recordVersion(response),
+      () => undefined,
+    );
+  }
+
+  #handleRevocation(reason: 'replaced' | 'removed'): void {
+    const error =
+      reason === 'replaced'
+        ? new DecoraftError('AlreadyExists', `another process has joined as ${this.id}; stop this process`)
+        : new DecoraftError('NotFound', `another process has removed ${this.id}; stop, or join again`);
+    this.#finish(reason, error);
+  }
+
   #watchLease(): void {
-    this.#leaseTimer?.cancel();
     if (!this.lease.isValid) return;
+    this.#leaseTimer?.cancel();
     this.#leaseTimer = this.#clock.after(this.lease.remainingMs, () => {
+      this.#leaseTimer = undefined;
       if (this.lease.isValid) this.#watchLease();
       else this.#notify(() => this.emit('leaseExpired'));
     });
@@ -289,162 +389,48 @@ export class Member extends EventEmitter<MemberEvents> {
     emitSafely(() => this.run(emit));
   }
 
-  #finish(reason: MembershipEnd): void {
+  #stop(): void {
+    this.#heartbeats?.close();
+    this.#heartbeats = undefined;
+    this.#leaseTimer?.cancel();
+    this.#leaseTimer = undefined;
+    this.lease.end();
+  }
+
+  #finish(reason: MembershipEnd, error?: DecoraftError): void {
     if (this.#end !== undefined) return;
     this.#end = reason;
-    this.#heartbeats.close();
-    this.#leaseTimer?.cancel();
-    this.lease.end();
-    this.#notify(() => this.emit('ended', { reason }));
+    this.#stop();
+    this.#declaration.withdraw();
+    if (error && this.listenerCount('ended') === 0)
+      this.#cluster.warn(`member ${this.id} has ended; handle that with member.on('ended', …)`, error);
+    this.#notify(() => this.emit('ended', { reason, ...(error && { error }) }));
+    // Last, because a listener may close the connection, which then still takes the member offline.
+    for (const stop of this.#stops) stop();
   }
 }
 
-/**
- * How long a member may assume that it is online. A lease starts when an acknowledged heartbeat was sent, on
- * the clocks of this process. The leader waits longer, and counts from when the heartbeat arrived. So the
- * lease expires here before other processes see the member offline, even if this process was paused.
- *
- * This holds as long as the speeds of the two clocks differ by less than a quarter.
- */
-export class MemberLease {
-  readonly #clock: Clock;
-  readonly #durationMs: number;
-  #untilMs = -Infinity;
-  /** The same on the wall clock, because the monotonic clock stops while a machine is suspended. */
-  #untilWallMs = -Infinity;
-
-  constructor(clock: Clock, timeoutMs: number) {
-    this.#clock = clock;
-    this.#durationMs = timeoutMs * LEASE_FRACTION;
-  }
-
-  /** Milliseconds until the lease expires; 0 if it has expired. */
-  get remainingMs(): number {
-    const leftMs = this.#untilMs - this.#clock.monotonicMs();
-    const leftWallMs = this.#untilWallMs - this.#clock.now();
-    return Math.max(0, Math.min(leftMs, leftWallMs));
-  }
-
-  get isValid(): boolean {
-    return this.remainingMs > 0;
-  }
-
-  /**
-   * Returns the current time, to pass to {@link renew} once the leader has acknowledged a heartbeat sent now.
-   */
-  now(): LeaseInstant {
-    return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.now() };
-  }
-
-  /**
-   * Extends the lease after the leader acknowledged a heartbeat sent at the given time. Never shortens it.
-   */
-  renew({ monotonicMs, wallMs }: LeaseInstant): void {
-    if (monotonicMs + this.#durationMs <= this.#untilMs) return;
-    this.#untilMs = monotonicMs + this.#durationMs;
-    this.#untilWallMs = wallMs + this.#durationMs;
-  }
-
-  /** Ends the lease early. */
-  end(): void {
-    this.#untilMs = -Infinity;
-  }
-}
-
-export interface HeartbeatSenderOptions {
-  readonly cluster: Cluster;
-  readonly clock: Clock;
-  readonly lease: MemberLease;
-  readonly member: MemberIncarnation;
-  readonly timeoutMs: number;
-  readonly onResponse: (response: HeartbeatResponse) => void;
-  /** Called if the connection to the cluster is closed. */
-  readonly onCancelled: () => void;
-}
-
-/**
- * Sends one heartbeat per interval, whether or not earlier ones were acknowledged. Sends it to the leader if
- * the leader is known and reachable, otherwise to any node, which forwards it.
- */
-export class HeartbeatSender {
-  readonly #options: HeartbeatSenderOptions;
-  readonly #service: string;
-  readonly #intervalMs: number;
-  #leader: string | undefined;
-  readonly #unreachableSinceMs = new Map<string, number>();
-  #timer: Timer | undefined;
-  #isClosed = false;
-
-  constructor(options: HeartbeatSenderOptions) {
-    this.#options = options;
-    this.#service = heartbeatServiceName(options.cluster.groupName);
-    this.#intervalMs = options.timeoutMs / HEARTBEATS_PER_TIMEOUT;
-  }
-
-  start(): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#options.clock.after(this.#intervalMs, () => this.start());
-    void this.#sendHeartbeat();
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
-  }
-
-  async #sendHeartbeat(): Promise<void> {
-    const { lease, onCancelled, onResponse } = this.#options;
+/** Joins the membership. Waits while an earlier process is online under the same ID. */
+async function register(
+  cluster: Cluster,
+  request: JoinRequest,
+  { lease, signal }: { readonly lease: MemberLease; readonly signal: AbortSignal | undefined },
+): Promise<Registration> {
+  const registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME, signal ? { signal } : {});
+  // The calls after the wait must not run as another user, or in another cluster.
+  const pin = cluster.pin();
+  const waitUntilFree = async ({ id, incarnation }: MemberIncarnation): Promise<void> => {
+    for (;;) {
+      const { member: holder } = await pin.run(() => registry.member(id));
+      if (!holder?.isOnline || holder.incarnation >= incarnation) return;
+      await sleep(cluster.ports.clock, WAIT_INTERVAL_MS, signal);
+    }
+  };
+  for (;;) {
     const sentAt = lease.now();
-    try {
-      const response = (await this.#sendToLeader()) ?? (await this.#sendToAnyNode());
-      if (this.#isClosed) return;
-      if (response.kind === 'heard') lease.renew(sentAt);
-      onResponse(response);
-    } catch (thrown) {
-      // Other errors need no handling: the next heartbeat is the retry, and the lease expires on its own.
-      if (this.#isDisconnected(thrown)) onCancelled();
-    }
-  }
-
-  /** A node that shuts down also responds with `Cancelled`. */
-  #isDisconnected(thrown: unknown): boolean {
-    const { status } = this.#options.cluster;
-    return hasCode(thrown, 'Cancelled') && (status === 'draining' || status === 'closed');
-  }
-
-  /** Returns `undefined` if the leader is unknown or unreachable, or no longer leads. */
-  async #sendToLeader(): Promise<HeartbeatResponse | undefined> {
-    const { clock, cluster, member } = this.#options;
-    const address = this.#leader;
-    if (address === undefined || this.#isUnreachable(address)) return undefined;
-    try {
-      return await this.#createClient(cluster.node(address)).beatHere(member);
-    } catch (thrown) {
-      const { code } = DecoraftError.from(thrown);
-      if (this.#isDisconnected(thrown)) throw thrown;
-      if (code !== 'NotLeader') this.#unreachableSinceMs.set(address, clock.monotonicMs());
-      if (this.#leader === address) this.#leader = undefined;
-      return undefined;
-    }
-  }
-
-  async #sendToAnyNode(): Promise<HeartbeatResponse> {
-    const { cluster, member } = this.#options;
-    const response = await this.#createClient(cluster).beat(member);
-    if (response.kind === 'heard') this.#leader = response.leader === '' ? undefined : response.leader;
-    return response;
-  }
-
-  /** Heartbeats time out after one interval, when the next one is sent. */
-  #createClient(host: ConstructorParameters<typeof HeartbeatsClient>[0]): HeartbeatsClient {
-    return new HeartbeatsClient(host, this.#service, { timeoutMs: this.#intervalMs });
-  }
-
-  #isUnreachable(address: string): boolean {
-    const sinceMs = this.#unreachableSinceMs.get(address);
-    if (sinceMs === undefined) return false;
-    if (this.#options.clock.monotonicMs() - sinceMs < UNREACHABLE_MS) return true;
-    this.#unreachableSinceMs.delete(address);
-    return false;
+    const response = await pin.run(() => registry.join(request));
+    if (response.kind !== 'waiting') return { response, sentAt };
+    request = { ...request, ...response.member };
+    await cluster.trackWait(`the end of the lease of member ${request.id}`, waitUntilFree(response.member));
   }
 }

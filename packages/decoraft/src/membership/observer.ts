@@ -7,7 +7,8 @@ import {
   onAbort,
   type StopListening,
 } from '../base/index.js';
-import { type Cluster, ResumingWatcher } from '../client/index.js';
+import { type Cluster, type Reset, ResumingWatcher } from '../client/index.js';
+import { isOutdatedLeader } from './local-members.js';
 import {
   type GroupChange,
   type GroupLeaderChange,
@@ -43,8 +44,11 @@ interface MembershipReset {
  * Keeps a copy of the whole membership up to date in this process. The copy always shows the state after a
  * complete command. Listeners receive every change once, in order of version; the copy may already include
  * later changes of the same command. Errors thrown by listeners surface as uncaught exceptions.
+ *
+ * The copy has no leaders while it is not current, see {@link isCurrent}.
  */
 export class Observer {
+  readonly #cluster: Cluster;
   readonly #registry: MemberRegistryClient;
   readonly #state = createState();
   /** By {@link getEventName}. Never empty. */
@@ -53,14 +57,23 @@ export class Observer {
   readonly #streams = new Set<AsyncQueue<MembershipChange>>();
   #versionWaiters: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
   #watcher: ResumingWatcher<MembershipChanges> | undefined;
+  readonly #currentListeners = new Listeners<[boolean]>();
+  readonly #ended = createDeferred<DecoraftError | undefined>();
+  /** The cluster from which the copy was loaded; `undefined` before that. */
+  #clusterId: number | undefined;
+  /** The version before missed changes. They are reported once the copy is current, and so has its leaders. */
+  #missedFrom: number | undefined;
   #isClosed = false;
+  /** Whether the application has read {@link ended}, so that it learns of an error. */
+  #isEndAwaited = false;
 
   private constructor(cluster: Cluster) {
+    this.#cluster = cluster;
     this.#registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME);
   }
 
   /**
-   * Subscribes to the membership, and resolves once it is loaded.
+   * Subscribes to the membership, and resolves once the observer is current.
    *
    * @param cluster Client of the Raft group that keeps the membership; must stay open. The subscription
    *   counts towards the limit of its session.
@@ -74,19 +87,46 @@ export class Observer {
       subscribe: (options) => observer.#registry.with(options).onChanges(),
       load: () => observer.#load(),
       apply: (changes) => observer.#apply(changes),
-      onEnd: () => void observer.close(),
+      onCurrentChanged: () => observer.#handleCurrentChanged(),
+      onEnd: (reason) => observer.#end(reason),
     });
-    return observer;
+    cluster.on('reset', observer.#handleReset);
+    try {
+      if (!observer.isCurrent) await observer.reached(0);
+      return observer;
+    } catch (thrown) {
+      await observer.close();
+      throw thrown;
+    }
   }
 
-  /** Version of the last change received. */
+  /**
+   * Whether the copy is loaded, and a node delivers its changes. False while the connection is lost, while the
+   * nodes elect a leader, while the copy is loaded again, and after the end.
+   */
+  get isCurrent(): boolean {
+    return !this.#isClosed && this.#watcher?.isCurrent === true;
+  }
+
+  /**
+   * Resolves when the observer has ended: to `undefined` if it or its connection was closed, and to the error if
+   * another user has logged in or the cluster refuses it for good. If no code has read this property, the process
+   * prints that error as a warning.
+   */
+  get ended(): Promise<DecoraftError | undefined> {
+    this.#isEndAwaited = true;
+    return this.#ended.promise;
+  }
+
+  /** Version of the last change received. Can go back after a restore. */
   get version(): number {
     return this.#state.version;
   }
 
   /** Returns the whole membership at {@link version}. */
   view(): MembershipView {
-    return getMembershipView(this.#state);
+    const view = getMembershipView(this.#state);
+    return { ...view, groups: view.groups.map((group) => this.#hideOutdatedLeader(group)) };
   }
 
   /** All members, online or not, sorted by ID. */
@@ -104,7 +144,8 @@ export class Observer {
   }
 
   group(name: string): GroupRecord | undefined {
-    return this.#state.groups.get(name);
+    const group = this.#state.groups.get(name);
+    return group && this.#hideOutdatedLeader(group);
   }
 
   /** Returns the members of a group, online or not, in the order in which they joined it. */
@@ -114,11 +155,15 @@ export class Observer {
   }
 
   /**
-   * Returns the leader of a group; `undefined` if none of its members is online or the group does not exist.
+   * Returns the leader of a group; `undefined` if the group has none, or this observer is not current. At most one
+   * process has a valid lease and an observer that names its member here.
    */
   groupLeader(name: string): MemberRecord | undefined {
-    const { groups, members } = this.#state;
-    return members.get(groups.get(name)?.leader ?? '');
+    const { groups, members, version } = this.#state;
+    const leader = members.get(groups.get(name)?.leader ?? '');
+    if (!leader || !this.isCurrent) return undefined;
+    const view = { clusterId: this.#clusterId ?? 0, version };
+    return isOutdatedLeader(this.#cluster, leader, view) ? undefined : leader;
   }
 
   onAnyMemberJoined(listener: Listener<MemberChange>): StopListening {
@@ -173,7 +218,8 @@ export class Observer {
   /**
    * Adds a listener that is called when changes were missed and the membership was loaded again. Listeners
    * did not receive the changes between version `from` and the new view. Happens if the observer falls too
-   * far behind, or is disconnected until its session ends.
+   * far behind or is disconnected until its session ends, and after a restore. If the observer has listeners for
+   * changes but none for this, the process prints a warning.
    */
   onReset(
     listener: (reset: { readonly from: number; readonly view: MembershipView }) => void,
@@ -181,14 +227,21 @@ export class Observer {
     return this.#resetListeners.add(listener);
   }
 
+  /** Adds a listener that is called when {@link isCurrent} changes. */
+  onCurrentChanged(listener: (isCurrent: boolean) => void): StopListening {
+    return this.#currentListeners.add(listener);
+  }
+
   /**
-   * Resolves once the observer has reached a version, such as that of a command's response.
+   * Resolves once the observer is current and has reached a version, such as that of a command's response.
    *
-   * @throws DecoraftError `Cancelled` if the observer is closed; the signal's reason if the signal aborts.
+   * @throws DecoraftError `Cancelled` if the observer is closed, or the error of {@link ended}; `SessionExpired` if
+   *   the cluster is restored meanwhile; the signal's reason if the signal aborts.
    */
   reached(version: number, { signal }: { readonly signal?: AbortSignal } = {}): Promise<void> {
-    if (this.version >= version) return Promise.resolve();
-    if (this.#isClosed) return Promise.reject(createClosedError());
+    if (this.isCurrent && this.version >= version) return Promise.resolve();
+    if (this.#isClosed)
+      return this.#ended.promise.then((reason) => Promise.reject(reason ?? createClosedError()));
     const deferred = createDeferred<void>();
     const waiter = { version, deferred };
     this.#versionWaiters.push(waiter);
@@ -203,7 +256,7 @@ export class Observer {
    * Iterates over all changes from now on, each once and in order. Ends when the observer is closed.
    *
    * @throws DecoraftError `SubscriptionOverflow` if the loop lags by more than 10,000 changes, or if the
-   *   observer missed changes; see {@link onReset}.
+   *   observer missed changes, see {@link onReset}; the error of {@link ended}.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<MembershipChange> {
     const stream: AsyncQueue<MembershipChange> = new AsyncQueue({
@@ -211,17 +264,14 @@ export class Observer {
       createOverflowError: () => createOverflowError(`the loop lags by ${MAX_BUFFERED_CHANGES} changes`),
       onEnd: () => this.#streams.delete(stream),
     });
-    if (this.#isClosed) stream.end();
+    if (this.#isClosed) void this.#ended.promise.then((reason) => stream.end(reason));
     else this.#streams.add(stream);
     return stream;
   }
 
-  /** Ends the subscription and all loops. The last received view stays readable. */
+  /** Ends the subscription and all loops. The last received view stays readable, without its leaders. */
   async close(): Promise<void> {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    for (const stream of this.#streams) stream.end();
-    for (const { deferred } of this.#versionWaiters.splice(0)) deferred.reject(createClosedError());
+    this.#end(undefined);
     await this.#watcher?.close().catch(() => undefined);
   }
 
@@ -241,21 +291,62 @@ export class Observer {
     };
   }
 
-  async #load(): Promise<void> {
-    const view = await this.#registry.view();
-    const from = this.version;
-    loadMembershipView(this.#state, view);
-    if (from > 0) this.#reportReset(from, view);
-    this.#resolveWaiters();
+  #hideOutdatedLeader(group: GroupRecord): GroupRecord {
+    if (group.leader === undefined || this.groupLeader(group.name)) return group;
+    const { leader: _outdated, ...others } = group;
+    return others;
   }
 
-  #reportReset(from: number, view: MembershipView): void {
-    const reason = `missed changes between versions ${from} and ${view.version}`;
-    for (const stream of this.#streams) stream.end(createOverflowError(reason));
+  async #load(): Promise<void> {
+    const view = await this.#registry.view();
+    if (this.#isClosed) return;
+    if (this.#clusterId !== undefined) this.#missedFrom ??= this.version;
+    this.#clusterId = this.#cluster.clusterId;
+    loadMembershipView(this.#state, view);
+  }
+
+  #reportMissedChanges(): void {
+    const from = this.#missedFrom;
+    if (from === undefined) return;
+    this.#missedFrom = undefined;
+    const view = this.view();
+    const error = createOverflowError(`missed changes between versions ${from} and ${view.version}`);
+    for (const stream of this.#streams) stream.end(error);
+    if (this.#listeners.size > 0 && this.#resetListeners.size === 0)
+      this.#cluster.warn('an observer has missed changes; handle that with observer.onReset(…)', error);
     this.#resetListeners.emit({ from, view });
   }
 
+  #handleCurrentChanged(): void {
+    if (this.#isClosed) return;
+    if (this.isCurrent) this.#reportMissedChanges();
+    this.#currentListeners.emit(this.isCurrent);
+    this.#resolveWaiters();
+  }
+
+  /** A version of the former cluster may never be reached, and means something else in the next one. */
+  readonly #handleReset = ({ error, reason }: Reset): void => {
+    if (reason === 'clusterChanged') this.#rejectWaiters(error);
+  };
+
+  #end(reason: DecoraftError | undefined): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#cluster.off('reset', this.#handleReset);
+    if (reason && !this.#isEndAwaited)
+      this.#cluster.warn('an observer has ended; handle that with observer.ended', reason);
+    for (const stream of this.#streams) stream.end(reason);
+    this.#rejectWaiters(reason ?? createClosedError());
+    this.#ended.resolve(reason);
+    this.#currentListeners.emit(false);
+  }
+
+  #rejectWaiters(error: DecoraftError): void {
+    for (const { deferred } of this.#versionWaiters.splice(0)) deferred.reject(error);
+  }
+
   #apply({ changes }: MembershipChanges): void {
+    this.#reportMissedChanges();
     const newChanges = changes.filter(({ version }) => version > this.version);
     const [first] = newChanges;
     if (!first) return;
@@ -274,6 +365,7 @@ export class Observer {
   }
 
   #resolveWaiters(): void {
+    if (!this.isCurrent) return;
     const { version } = this;
     const reached = this.#versionWaiters.filter((waiter) => waiter.version <= version);
     this.#versionWaiters = this.#versionWaiters.filter((waiter) => waiter.version > version);

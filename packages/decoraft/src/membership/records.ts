@@ -10,7 +10,7 @@ export interface MemberRecord {
   readonly isOnline: boolean;
   /** Names of its groups, in the order in which it joined them. */
   readonly groups: readonly string[];
-  /** Log index of the latest join under this ID. Grows with each join. */
+  /** Identifies the process that has the ID. Each process that joins gets a greater number, of up to 53 bits. */
   readonly incarnation: number;
   /** The member is taken offline after this many milliseconds without a heartbeat. */
   readonly timeoutMs: number;
@@ -27,7 +27,7 @@ export interface GroupRecord {
   readonly name: string;
   /** IDs of its members, online or not, in the order in which they joined. */
   readonly members: readonly string[];
-  /** ID of the leader; missing if no member is online. */
+  /** ID of the leader; missing if no member is online, or while the former leader may still act. */
   readonly leader?: string;
   /** Version at which the group was created. */
   readonly createdVersion: number;
@@ -89,16 +89,29 @@ export interface MembershipResponse {
 export interface JoinRequest {
   /** Defaults to a new, unique ID. */
   readonly id?: string;
+  /** The incarnation from an earlier response, if this process has waited or returns. Default: a new one. */
+  readonly incarnation?: number;
   readonly address: string;
   readonly metadata: Readonly<Record<string, string>>;
   readonly groups: readonly string[];
   readonly timeoutMs: number;
 }
 
-export interface JoinResponse {
-  readonly version: number;
-  readonly member: MemberRecord;
-}
+export type JoinResponse =
+  | { readonly kind: 'joined'; readonly version: number; readonly member: MemberRecord }
+  /** An earlier process is still online under the ID. Join with this incarnation once that one is offline. */
+  | { readonly kind: 'waiting'; readonly version: number; readonly member: MemberIncarnation }
+  /** The incarnation of the request has ended for good. */
+  | { readonly kind: 'replaced' | 'removed'; readonly version: number };
+
+/**
+ * The relation of a process to the membership.
+ *
+ * - `current`: the process has its ID, online or not.
+ * - `unknown`: the membership has no record of the process, which may join again.
+ * - `replaced`, `removed`: the process never gets another lease.
+ */
+export type Standing = 'current' | 'unknown' | 'replaced' | 'removed';
 
 /** Identifies a member from one join to the next under the same ID. */
 export interface MemberIncarnation {
@@ -145,10 +158,14 @@ export type HeartbeatResponse =
        * between.
        */
       readonly onlineVersion: number;
+      /** Version at which the member last lost the lead of a group, if it has yet to confirm that; else 0. */
+      readonly deposedVersion: number;
+      /** Names of the member's groups. */
+      readonly groups: readonly string[];
+      /** Identifies the cluster. Versions of different clusters cannot be compared. */
+      readonly cluster: number;
       /** Address of the leading node. */
       readonly leader: string;
     }
-  /** Another process has joined under the same ID. */
-  | { readonly kind: 'replaced'; readonly version: number }
-  /** The ID does not belong to a member: it left or was removed. */
-  | { readonly kind: 'gone'; readonly version: number };
+  /** Refused, for the reason that {@link Standing} explains. */
+  | { readonly kind: 'unknown' | 'replaced' | 'removed'; readonly version: number };

@@ -2,9 +2,9 @@ import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '
 import type { Cluster } from '../client/index.js';
 import { Observer } from '../membership/index.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
-import { type WeightsView, WeightsWatcher, withWeights } from './weights/weights.js';
+import { WeightsWatcher, withWeights } from './weights/weights.js';
 
-/** Versions of a ring's inputs. Equal versions mean equal rings. */
+/** Versions of a ring's inputs. Equal versions mean equal rings, as long as both rings are current. */
 export interface RingVersion {
   /** Version of the membership. */
   readonly membership: number;
@@ -13,7 +13,7 @@ export interface RingVersion {
 }
 
 export interface KeyOwnership {
-  /** `undefined` if no member has a weight above 0. */
+  /** `undefined` if no member has a weight above 0, or the ring is not current. */
   readonly owner: string | undefined;
   readonly version: RingVersion;
 }
@@ -150,19 +150,36 @@ const OPTIONS = is.options<ShardRingOptions>(
  * A ring of the members of a membership group, kept up to date in this process. Clients see changes at
  * different times, but equal versions mean equal rings: send the version with requests to an owner, which can
  * then reject outdated ones.
+ *
+ * A ring that is not current is empty: it names no owner, and its listeners see all keys move to `undefined`.
  */
 export class ShardRing extends LiveRing {
   readonly #observer: Observer;
   readonly #weights: WeightsWatcher | undefined;
-  readonly #stops: readonly StopListening[];
+  readonly #ended: Promise<DecoraftError | undefined>;
+  /** Whether the application has read {@link ended}, so that it learns of an error. */
+  #isEndAwaited = false;
 
-  private constructor(observer: Observer, weights: WeightsWatcher | undefined, options: ShardRingOptions) {
-    super(createState(observer, weights?.view, options));
+  private constructor(
+    cluster: Cluster,
+    observer: Observer,
+    weights: WeightsWatcher | undefined,
+    options: ShardRingOptions,
+  ) {
+    super(createState(observer, weights, options));
     this.#observer = observer;
     this.#weights = weights;
-    const refresh = (): void => this.become(createState(observer, weights?.view, options));
+    const refresh = (): void => this.become(createState(observer, weights, options));
     weights?.listen(refresh);
-    this.#stops = [observer.onChange(refresh), observer.onReset(refresh)];
+    observer.onChange(refresh);
+    observer.onReset(refresh);
+    observer.onCurrentChanged(refresh);
+    this.#ended = Promise.race([observer.ended, ...(weights ? [weights.ended] : [])]);
+    void this.#ended.then((reason) => {
+      if (reason && !this.#isEndAwaited)
+        cluster.warn(`the ring of group ${options.group} has ended; handle that with ring.ended`, reason);
+      return this.close();
+    });
   }
 
   /**
@@ -178,16 +195,30 @@ export class ShardRing extends LiveRing {
     try {
       const { weights } = options;
       const follower = weights === undefined ? undefined : await WeightsWatcher.open(cluster, weights);
-      return new ShardRing(observer, follower, options);
+      return new ShardRing(cluster, observer, follower, options);
     } catch (thrown) {
       await observer.close();
       throw thrown;
     }
   }
 
-  /** Stops updates. The last state stays available. */
+  /** Whether the ring follows its members and weights at the moment. See `Observer.isCurrent`. */
+  get isCurrent(): boolean {
+    return isCurrent(this.#observer, this.#weights);
+  }
+
+  /**
+   * Resolves when the ring has ended: to `undefined` if it or its connection was closed, and to the error if
+   * another user has logged in or the cluster refuses it for good. If no code has read this property, the process
+   * prints that error as a warning.
+   */
+  get ended(): Promise<DecoraftError | undefined> {
+    this.#isEndAwaited = true;
+    return this.#ended;
+  }
+
+  /** Stops updates. The ring names no owner any more. */
   async close(): Promise<void> {
-    for (const stop of this.#stops) stop();
     await Promise.all([this.#observer.close(), this.#weights?.close()]);
   }
 
@@ -196,9 +227,13 @@ export class ShardRing extends LiveRing {
   }
 }
 
+function isCurrent(observer: Observer, weights: WeightsWatcher | undefined): boolean {
+  return observer.isCurrent && (weights?.isCurrent ?? true);
+}
+
 function createState(
   observer: Observer,
-  weights: WeightsView | undefined,
+  weights: WeightsWatcher | undefined,
   options: ShardRingOptions,
 ): RingState {
   const { group, members = 'joined' } = options;
@@ -207,7 +242,7 @@ function createState(
     .filter(({ isOnline }) => isOnline || members === 'joined')
     .map(({ id }) => id);
   return {
-    ring: new HashRing(withWeights(ids, weights)),
-    version: { membership: observer.version, weights: weights?.version ?? 0 },
+    ring: new HashRing(isCurrent(observer, weights) ? withWeights(ids, weights?.view) : []),
+    version: { membership: observer.version, weights: weights?.view.version ?? 0 },
   };
 }

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { type Clock, createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/base/index.js';
-import type { MemberRecord, SilentMember } from '../../src/membership/index.js';
+import type { MemberIncarnation, MemberRecord, SilentMember } from '../../src/membership/index.js';
 import { FailureDetector } from '../../src/membership/heartbeats/failure-detector.js';
 import { Heartbeats, type MembershipRaft } from '../../src/membership/heartbeats/heartbeats.service.js';
+import { createState } from '../../src/membership/registry/membership-state.js';
+import { getStanding, type Revocations } from '../../src/membership/registry/revocations.js';
 
 const TIMEOUT_MS = 1_000;
 const ADA: MemberRecord = {
@@ -18,6 +20,15 @@ const ADA: MemberRecord = {
   sinceMs: 0,
 };
 const INCARNATION = { id: 'ada', incarnation: 7 };
+const ACKNOWLEDGED = {
+  kind: 'heard',
+  version: 9,
+  onlineVersion: 1,
+  deposedVersion: 0,
+  groups: [],
+  cluster: 5,
+  leader: 'n1:1',
+} as const;
 
 /** A clock whose process can be paused: time passes, but no timer fires. */
 class PausableClock extends VirtualClock {
@@ -40,6 +51,7 @@ class TestNode {
     group: 'main',
     isLeader: true,
     term: 3,
+    clusterFingerprint: 5,
     logTimeMs: 0,
     leader: 'n1',
     members: [
@@ -50,6 +62,7 @@ class TestNode {
     confirmLeadership: (): Promise<number> => Promise.resolve(this.raft.term),
   };
   ada: MemberRecord = ADA;
+  readonly revocations: Revocations = new Map();
   readonly reports: { readonly term: number; readonly silent: readonly SilentMember[] }[] = [];
   /** Settles each report. */
   decide = (): Promise<void> => Promise.resolve();
@@ -62,6 +75,9 @@ class TestNode {
       version: 9,
       record: (id: string) => (id === 'ada' ? this.ada : undefined),
       online: () => (this.ada.isOnline ? [this.ada] : []),
+      standing: (member: MemberIncarnation) =>
+        getStanding({ ...createState(), members: new Map([['ada', this.ada]]) }, this.revocations, member),
+      deposedVersion: () => 0,
     };
     const clock: Clock = this.clock;
     // Log time differs from the wall clock.
@@ -86,7 +102,7 @@ class TestNode {
       },
       forward: (address) => {
         this.forwarded.push(address);
-        return Promise.resolve({ kind: 'heard', version: 9, onlineVersion: 1, leader: address });
+        return Promise.resolve({ ...ACKNOWLEDGED, leader: address });
       },
     });
     this.failureDetector.start();
@@ -139,11 +155,12 @@ describe('the failure detector', () => {
     expect(node.reports.length).toBe(2);
   });
 
-  it('ignores heartbeats of an earlier incarnation', () => {
+  it.each([6, 7])('ignores heartbeats of the replaced incarnation %i', (incarnation) => {
     const node = new TestNode();
+    node.revocations.set('ada', { below: 8, reason: 'replaced' });
     for (let ms = 0; ms < TIMEOUT_MS; ms += 100) {
       node.clock.advance(100);
-      void node.failureDetector.recordHeartbeat({ id: 'ada', incarnation: 6 });
+      void node.failureDetector.recordHeartbeat({ id: 'ada', incarnation });
     }
     node.clock.advance(400);
     expect(node.reports.length).toBe(1);
@@ -153,8 +170,7 @@ describe('the failure detector', () => {
 describe('a heartbeat', () => {
   it('is acknowledged by the leader after it confirmed its leadership', async () => {
     const { heartbeats } = new TestNode();
-    const acknowledged = { kind: 'heard', version: 9, onlineVersion: 1, leader: 'n1:1' };
-    expect(await heartbeats.beat(INCARNATION)).toEqual(acknowledged);
+    expect(await heartbeats.beat(INCARNATION)).toEqual(ACKNOWLEDGED);
   });
 
   it('is rejected by a node that cannot confirm its leadership', async () => {
@@ -189,7 +205,7 @@ describe('a heartbeat', () => {
   it('reports replaced and unknown members', async () => {
     const { heartbeats } = new TestNode();
     expect(await heartbeats.beat({ id: 'ada', incarnation: 6 })).toEqual({ kind: 'replaced', version: 9 });
-    expect(await heartbeats.beat({ id: 'eve', incarnation: 6 })).toEqual({ kind: 'gone', version: 9 });
+    expect(await heartbeats.beat({ id: 'eve', incarnation: 6 })).toEqual({ kind: 'unknown', version: 9 });
   });
 
   it('is forwarded once from a follower to the leader', async () => {

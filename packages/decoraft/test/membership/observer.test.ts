@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { DecoraftError, systemClock } from '../../src/base/index.js';
+import { DecoraftError, EventEmitter, systemClock } from '../../src/base/index.js';
 import type { Cluster } from '../../src/client/index.js';
 import { Restorer } from '../../src/client/restorer.js';
 import { type MembershipChanges, type MembershipView, Observer } from '../../src/membership/index.js';
@@ -53,7 +53,13 @@ class ScriptedCluster {
       runAsUser: (attempt) => attempt(),
       warn: () => undefined,
     });
-    this.cluster = { subscribe, query, declare: restorer.declare.bind(restorer) } as unknown as Cluster;
+    const declare = restorer.declare.bind(restorer);
+    this.cluster = Object.assign(new EventEmitter(), {
+      subscribe,
+      query,
+      declare,
+      clusterId: 1,
+    }) as unknown as Cluster;
   }
 }
 

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import type {
   JoinResponse,
+  MemberRecord,
   MembershipChange,
   MembershipChanges,
   MembershipView,
@@ -26,6 +27,10 @@ class Model {
   readonly members = new Map<string, ModelMember>();
   readonly groups = new Set<string>();
   readonly leaders = new Map<string, string>();
+  /** By group: the former leader that has not confirmed its loss. */
+  readonly deposed = new Map<string, string>();
+  /** The IDs whose processes get no further lease. */
+  readonly revoked = new Map<string, 'replaced' | 'removed'>();
   /** All memberships in groups, in the order of joining. */
   readonly joined: { readonly group: string; readonly id: string }[] = [];
 
@@ -44,6 +49,7 @@ class Model {
   leaveGroup(id: string, group: string): void {
     const at = this.joined.findIndex((one) => one.group === group && one.id === id);
     if (at < 0) return;
+    if (this.leaders.get(group) === id) this.deposed.set(group, id);
     this.joined.splice(at, 1);
     const member = this.members.get(id);
     if (member) member.groups = member.groups.filter((other) => other !== group);
@@ -53,6 +59,19 @@ class Model {
   setOnline(id: string, isOnline: boolean): void {
     const member = this.members.get(id);
     if (member) member.isOnline = isOnline;
+    if (!isOnline) this.confirm(id);
+    this.electLeaders();
+    if (!isOnline && this.revoked.get(id) === 'removed') this.remove(id);
+  }
+
+  remove(id: string): void {
+    for (const group of this.members.get(id)?.groups ?? []) this.leaveGroup(id, group);
+    this.members.delete(id);
+    this.confirm(id);
+  }
+
+  confirm(id: string): void {
+    for (const [group, former] of this.deposed) if (former === id) this.deposed.delete(group);
     this.electLeaders();
   }
 
@@ -63,7 +82,7 @@ class Model {
       const leader = this.leaders.get(group);
       if (leader !== undefined && online.includes(leader)) continue;
       const [smallest] = online.toSorted();
-      if (smallest === undefined) this.leaders.delete(group);
+      if (smallest === undefined || this.deposed.has(group)) this.leaders.delete(group);
       else this.leaders.set(group, smallest);
     }
   }
@@ -98,6 +117,7 @@ const group = fc.constantFrom(...GROUPS);
 const anyStep = fc.oneof(
   fc.record({ kind: fc.constant('join' as const), id, groups: fc.uniqueArray(group) }),
   fc.record({ kind: fc.constantFrom('leave' as const, 'silent' as const, 'returned' as const), id }),
+  fc.record({ kind: fc.constantFrom('close' as const, 'resign' as const, 'confirm' as const), id }),
   fc.record({ kind: fc.constantFrom('joinGroup' as const, 'leaveGroup' as const), id, group }),
   fc.record({ kind: fc.constantFrom('createGroup' as const, 'deleteGroup' as const), group }),
   // Starts a new term, or replaces a replica.
@@ -113,27 +133,43 @@ function performStep(step: Step, log: RegistryLog, model: Model): void {
       const groups: readonly string[] = step.groups;
       const request = { id: step.id, address: 'here:1', metadata: {}, groups, timeoutMs: 1_000 };
       const response = log.command('join', request) as JoinResponse;
-      expect(response.member).toMatchObject({ id: step.id, incarnation: log.index, isOnline: true });
+      expect(response.kind).toBe(member?.isOnline ? 'waiting' : 'joined');
+      if (response.kind !== 'joined') return void model.revoked.set(step.id, 'replaced');
+      const { incarnation } = response.member;
+      expect(incarnation).toBeGreaterThan(member?.incarnation ?? 0);
+      model.revoked.delete(step.id);
       if (member) {
-        model.setOnline(step.id, false);
         const left = member.groups.filter((old) => !groups.includes(old));
         for (const old of left) model.leaveGroup(step.id, old);
-        member.incarnation = log.index;
+        member.incarnation = incarnation;
         model.setOnline(step.id, true);
       } else {
-        model.members.set(step.id, { isOnline: true, incarnation: log.index, groups: [] });
+        model.members.set(step.id, { isOnline: true, incarnation, groups: [] });
       }
       for (const name of groups) model.joinGroup(step.id, name);
       return;
     }
     case 'leave':
       log.command('leave', step.id);
-      for (const name of member?.groups ?? []) model.leaveGroup(step.id, name);
-      model.members.delete(step.id);
+      if (member) model.revoked.set(step.id, 'removed');
+      if (!member?.isOnline) model.remove(step.id);
+      return;
+    case 'close':
+    case 'resign': {
+      if (!member) return;
+      const how = step.kind === 'close' ? 'close' : 'leave';
+      log.command('resign', { id: step.id, incarnation: member.incarnation }, how);
+      model.revoked.set(step.id, model.revoked.get(step.id) ?? 'replaced');
+      return how === 'close' ? model.setOnline(step.id, false) : model.remove(step.id);
+    }
+    case 'confirm':
+      if (!member) return;
+      log.command('confirmHandover', { id: step.id, incarnation: member.incarnation }, 1_000_000);
+      if (!model.revoked.has(step.id)) model.confirm(step.id);
       return;
     case 'silent': {
       if (!member) return;
-      const { member: record } = log.query('member', step.id) as JoinResponse;
+      const { member: record } = log.query('member', step.id) as { member: MemberRecord };
       const { incarnation, onlineVersion } = record;
       log.timeMs += 1_000;
       const silent = { id: step.id, incarnation, onlineVersion, lastSeenMs: log.timeMs - 1_000 };
@@ -143,10 +179,11 @@ function performStep(step: Step, log: RegistryLog, model: Model): void {
     case 'returned':
       if (!member) return;
       log.command('markOnline', log.term, [{ id: step.id, incarnation: member.incarnation }]);
-      return model.setOnline(step.id, true);
+      if (!model.revoked.has(step.id)) model.setOnline(step.id, true);
+      return;
     case 'joinGroup':
     case 'leaveGroup': {
-      if (!member) return;
+      if (!member || model.revoked.has(step.id)) return;
       log.command(step.kind, { id: step.id, incarnation: member.incarnation }, step.group);
       return model[step.kind](step.id, step.group);
     }

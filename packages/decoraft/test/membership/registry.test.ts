@@ -1,10 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type {
-  JoinResponse,
-  MemberRecord,
-  MembershipResponse,
-  SilentMember,
-} from '../../src/membership/index.js';
+import type { MemberRecord, MembershipResponse, SilentMember } from '../../src/membership/index.js';
+import { createState } from '../../src/membership/registry/membership-state.js';
+import { type Revocations, revoke } from '../../src/membership/registry/revocations.js';
 import { RegistryLog } from './support/registry-log.js';
 
 const TIMEOUT_MS = 1_000;
@@ -16,7 +13,13 @@ beforeEach(() => {
 
 function join(id?: string, ...groups: readonly string[]): MemberRecord {
   const request = { ...(id !== undefined && { id }), address: 'here:1', metadata: {}, groups };
-  return (log.command('join', { ...request, timeoutMs: TIMEOUT_MS }) as JoinResponse).member;
+  return (log.command('join', { ...request, timeoutMs: TIMEOUT_MS }) as { member: MemberRecord }).member;
+}
+
+/** Closes a member, and joins under its ID. */
+function restart({ id, incarnation, groups }: MemberRecord): MemberRecord {
+  log.command('resign', { id, incarnation }, 'close');
+  return join(id, ...groups);
 }
 
 const member = (id: string): MemberRecord | undefined =>
@@ -57,8 +60,9 @@ describe('taking members offline', () => {
   });
 
   it('skips a member that has joined again since', () => {
-    const silent = createSilentMember(join('ada'));
-    join('ada');
+    const ada = join('ada');
+    const silent = createSilentMember(ada);
+    restart(ada);
     expect(markOffline(log.term, silent)).toBe(false);
   });
 
@@ -83,12 +87,18 @@ describe('bringing members back online', () => {
 
   it('is ignored for an earlier incarnation', () => {
     const first = join('ada');
-    const second = join('ada');
+    const second = restart(first);
     log.command('markOffline', log.term, [createSilentMember(second)]);
     const { incarnation } = first;
     expect(log.command('markOnline', log.term, [{ id: 'ada', incarnation }])).toMatchObject({
       changed: false,
     });
+  });
+
+  it('is ignored for a member that has closed, whose last heartbeat was delayed', () => {
+    const ada = { id: 'ada', incarnation: join('ada').incarnation };
+    log.command('resign', ada, 'close');
+    expect(log.command('markOnline', log.term, [ada])).toMatchObject({ changed: false });
   });
 });
 
@@ -96,12 +106,22 @@ describe('a replaced member', () => {
   it('cannot join or leave groups, or remove its successor', () => {
     const first = join('ada', 'g');
     const ada = { id: 'ada', incarnation: first.incarnation };
-    join('ada', 'g');
+    restart(first);
     expect(() => log.command('joinGroup', ada, 'h')).toThrow(/NotFound/);
     expect(() => log.command('leaveGroup', ada, 'g')).toThrow(/NotFound/);
     expect(log.command('leave', 'ada', first.incarnation)).toMatchObject({ changed: false });
+    expect(log.command('resign', ada, 'leave')).toMatchObject({ changed: false });
     expect(member('ada')?.groups).toEqual(['g']);
   });
+});
+
+it('forgets the oldest revocations above 20,000, except those of members in the list', () => {
+  const state = createState();
+  const revocations: Revocations = new Map();
+  state.members.set('id 0', join('id 0'));
+  for (let at = 0; at <= 20_000; at++)
+    revoke(state, revocations, `id ${at}`, { below: 9, reason: 'removed' });
+  expect([revocations.size, ...revocations.keys()].slice(0, 3)).toEqual([20_000, 'id 0', 'id 2']);
 });
 
 describe('the leader of a group', () => {
@@ -117,8 +137,19 @@ describe('the leader of a group', () => {
       [ada, zoe].map(({ id, incarnation }) => ({ id, incarnation })),
     );
     expect(leader('g')).toBe('bob');
-    log.command('leave', 'bob', bob.incarnation);
+    log.command('resign', { id: 'bob', incarnation: bob.incarnation }, 'leave');
     expect(leader('g')).toBe('ada');
+  });
+
+  it('is not elected on a confirmation from before its predecessor lost the lead', () => {
+    const ada = { id: 'ada', incarnation: join('ada', 'g').incarnation };
+    const { version: before } = log.command('joinGroup', ada, 'h') as MembershipResponse;
+    const { version } = log.command('deleteGroup', 'g') as MembershipResponse;
+    join('bob', 'g');
+    log.command('confirmHandover', ada, before);
+    expect(leader('g')).toBeUndefined();
+    log.command('confirmHandover', ada, version);
+    expect(leader('g')).toBe('bob');
   });
 
   it('is undefined while no member is online', () => {
@@ -161,6 +192,7 @@ describe('requests', () => {
     ['too many groups', { groups: Array.from({ length: 257 }, (_, at) => `g${at}`) }],
     ['too much metadata', { metadata: { a: 'x'.repeat(4_096) } }],
     ['a timeout below the minimum', { timeoutMs: 499 }],
+    ['an incarnation that leaves no room for later ones', { incarnation: Number.MAX_SAFE_INTEGER }],
     ['a timeout of NaN', { timeoutMs: Number.NaN }],
   ])('%s is rejected without any change', (_title, invalid) => {
     const request = { address: 'here:1', metadata: {}, groups: ['g'], timeoutMs: TIMEOUT_MS, ...invalid };

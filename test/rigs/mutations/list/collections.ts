@@ -65,7 +65,7 @@ export const COLLECTIONS: readonly Mutation[] = [
   {
     name: 'members: a lease outlasts the timeout of its member',
     focus: 'heartbeats',
-    file: `${MEMBERSHIP}/member.ts`,
+    file: `${MEMBERSHIP}/lease.ts`,
     find: 'const LEASE_FRACTION = 0.75;',
     replace: 'const LEASE_FRACTION = 1.5;',
   },

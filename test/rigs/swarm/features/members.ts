@@ -1,10 +1,10 @@
-import type { Cluster } from 'decoraft/client';
-import { type Clock, DecoraftError } from 'decoraft/internal/base';
 import { choose, type WorkloadContext } from 'decoraft/internal/testing';
 import { Member, type MembershipChange, Observer } from 'decoraft/membership';
 import { eventually } from '../clients.js';
 import { drawConditions } from '../conditions.js';
 import { check, type Feature, type Run, type User } from '../feature.js';
+import { withMuteSwitch, worldClock } from '../members/outages.js';
+import { Rivals } from '../members/rivals.js';
 
 const TIMEOUT_MS = 2_000;
 /** This client holds back its heartbeats at times. The others join and leave groups. */
@@ -12,17 +12,10 @@ const SILENT = 'client-2';
 /** These faults change the leader, but keep no heartbeat from a leader that is running. */
 const HARMLESS_FAULTS = ['kill', 'power-cut', 'transfer', 'pause', 'clock-jump', 'slow-disk', 'snapshot'];
 
-/** The global time of the simulation, so that one process can check the lease of another. */
-const worldClock: Clock = {
-  now: () => performance.now(),
-  monotonicMs: () => performance.now(),
-  after(delayMs, callback) {
-    const handle = setTimeout(callback, delayMs);
-    return { cancel: () => clearTimeout(handle) };
-  },
-};
-
-/** Each client is a member, and observes all members. None considers itself online while others see it offline. */
+/**
+ * Each client is a member, and observes all members. None considers itself online while others see it offline.
+ * Most seeds add {@link Rivals}: processes that are cut off, replaced under the same ID, restarted and removed.
+ */
 export const members: Feature = {
   name: 'members',
   // The simulator has no membership on nodes that place groups.
@@ -37,7 +30,12 @@ export const members: Feature = {
     const hasOtherNodes = nodes > 1 && tiedClients === 0;
     const doHeartbeatsArrive = hasHarmlessFaults && hasOtherNodes && !isOverloaded;
     const shared = { run, doHeartbeatsArrive, members: new Map<string, Member>() };
-    return { membership: true, use: (context) => new Participant(context, shared) };
+    const rivals = run.draws.sometimes('rivals', 0.7) > 0 ? new Rivals(run) : undefined;
+    return {
+      membership: true,
+      use: (context) => [new Participant(context, shared), ...(rivals ? [rivals.use(context)] : [])],
+      stepped: () => rivals?.check(),
+    };
   },
 };
 
@@ -131,17 +129,4 @@ class Participant implements User {
     const isBack = member.onlineVersion > version;
     check(isBack || !member.lease.isValid, 'leases-end-first', `${finding}, and considers itself online`);
   }
-}
-
-/** Returns a connection that fails the heartbeats of a member while `isMuted()`, and passes on its commands. */
-function withMuteSwitch(client: Cluster, isMuted: () => boolean): Cluster {
-  const services = { call: () => Promise.reject(new DecoraftError('Unavailable', 'muted')) };
-  return new Proxy(client, {
-    get(target, name) {
-      if (isMuted() && name === 'services') return services;
-      if (isMuted() && name === 'node') return () => ({ services });
-      const value: unknown = Reflect.get(target, name);
-      return typeof value === 'function' ? (value.bind(target) as unknown) : value;
-    },
-  });
 }

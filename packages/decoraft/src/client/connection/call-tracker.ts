@@ -45,6 +45,11 @@ export class CallTracker {
   close(): void {
     if (this.#phase === 'closed') return;
     this.#phase = 'closed';
+    this.cancelPending();
+  }
+
+  /** Rejects the pending calls because the connection closes. */
+  cancelPending(): void {
     const message = 'the connection to the cluster was closed before a response arrived';
     for (const call of this.#pending.toArray())
       call.reject(new DecoraftError('Cancelled', message, { mayHaveHappened: true }));

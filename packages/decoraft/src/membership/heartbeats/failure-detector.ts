@@ -10,7 +10,7 @@ const MAX_GAP_MS = 2 * CHECK_INTERVAL_MS;
 
 export interface FailureDetectorOptions {
   readonly raft: MembershipRaft;
-  readonly registry: Pick<MemberRegistry, 'record' | 'online'>;
+  readonly registry: Pick<MemberRegistry, 'online' | 'standing'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Proposes to take silent members offline. Settles once the outcome of the proposal is known. */
@@ -46,15 +46,15 @@ export class FailureDetector {
   }
 
   /**
-   * Records a heartbeat. Ignores those of earlier incarnations.
+   * Records a heartbeat. Ignores those of a process that was replaced or removed, so that its lease runs out.
    *
    * @returns The pending report about this member, if any. Wait for it before you read whether the member is
    *   online.
    */
   recordHeartbeat({ id, incarnation }: MemberIncarnation): Promise<void> | undefined {
     const nowMs = this.#updateActiveTime();
-    const member = this.#options.registry.record(id);
-    if (member?.incarnation === incarnation) this.#lastSeen.set(id, { incarnation, atMs: nowMs });
+    const isCurrent = this.#options.registry.standing({ id, incarnation }) === 'current';
+    if (isCurrent) this.#lastSeen.set(id, { incarnation, atMs: nowMs });
     return this.#pendingReports.get(id);
   }
 

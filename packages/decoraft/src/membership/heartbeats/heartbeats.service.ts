@@ -2,7 +2,7 @@ import { DecoraftError } from '../../base/index.js';
 import type { Dialer, Service } from '../../rpc/index.js';
 import { rpc, RpcService } from '../../service/index.js';
 import type { StateMachine } from '../../state-machine/index.js';
-import type { HeartbeatResponse, MemberIncarnation, MemberRecord } from '../records.js';
+import type { HeartbeatResponse, MemberIncarnation } from '../records.js';
 import type { MemberRegistry } from '../registry/member-registry.machine.js';
 import type { FailureDetector } from './failure-detector.js';
 
@@ -23,6 +23,8 @@ export interface MembershipRaft {
   /** Whether this node is the leader, as far as it knows. */
   readonly isLeader: boolean;
   readonly term: number;
+  /** Identifies the cluster. Changes with a restore, and when the cluster is created again. */
+  readonly clusterFingerprint: number;
   /** The current log time, in milliseconds since 1970. */
   readonly logTimeMs: number;
   /** ID of the leader, if known. */
@@ -43,7 +45,7 @@ export type RelayHeartbeat = (member: MemberIncarnation) => Promise<HeartbeatRes
 
 export interface HeartbeatsOptions {
   readonly raft: MembershipRaft;
-  readonly registry: Pick<MemberRegistry, 'record' | 'version'>;
+  readonly registry: Pick<MemberRegistry, 'deposedVersion' | 'record' | 'standing' | 'version'>;
   readonly failureDetector: FailureDetector;
   /** Proposes to bring a member back online. */
   readonly markOnline: (term: number, member: MemberIncarnation) => Promise<void>;
@@ -94,27 +96,29 @@ export class Heartbeats extends RpcService {
     // Again, because the first call may have belonged to an earlier term, or a report may have started since.
     await failureDetector.recordHeartbeat(member);
     if (!raft.isLeader || raft.term !== term) throw this.#createNotLeaderError();
-    const { version } = registry;
-    const record = registry.record(member.id);
-    if (!record) return { kind: 'gone', version };
-    if (record.incarnation !== member.incarnation) return { kind: 'replaced', version };
-    const { onlineVersion } = record.isOnline ? record : await this.#bringOnline(this.#options, term, member);
-    const leader = this.#getLeaderAddress() ?? '';
-    return { kind: 'heard', version: registry.version, onlineVersion, leader };
+    const isOffline = registry.standing(member) === 'current' && !registry.record(member.id)?.isOnline;
+    if (isOffline) await this.#options.markOnline(term, member);
+    return this.#createResponse(this.#options, member);
   }
 
-  async #bringOnline(
-    { markOnline, registry }: HeartbeatsOptions,
-    term: number,
-    member: MemberIncarnation,
-  ): Promise<MemberRecord> {
-    await markOnline(term, member);
+  #createResponse({ raft, registry }: HeartbeatsOptions, member: MemberIncarnation): HeartbeatResponse {
+    const { version } = registry;
+    const standing = registry.standing(member);
+    if (standing !== 'current') return { kind: standing, version };
     const record = registry.record(member.id);
-    if (record?.isOnline && record.incarnation === member.incarnation) return record;
-    throw new DecoraftError(
-      'Unavailable',
-      `member ${member.id} is still offline; the next heartbeat retries`,
-    );
+    if (!record?.isOnline) {
+      const message = `member ${member.id} is still offline; the next heartbeat retries`;
+      throw new DecoraftError('Unavailable', message);
+    }
+    return {
+      kind: 'heard',
+      version,
+      onlineVersion: record.onlineVersion,
+      deposedVersion: registry.deposedVersion(member.id),
+      groups: record.groups,
+      cluster: raft.clusterFingerprint,
+      leader: this.#getLeaderAddress() ?? '',
+    };
   }
 
   #createNotLeaderError(): DecoraftError {

@@ -15,6 +15,7 @@ import type {
   MembershipChanges,
   MembershipView,
   SilentMember,
+  Standing,
 } from '../records.js';
 import * as decisions from './membership-state.js';
 import {
@@ -24,10 +25,17 @@ import {
   checkRoomForMember,
   createState,
   getMembershipView,
+  type Handover,
   MAX_GROUPS_PER_MEMBER,
 } from './membership-state.js';
+import { getStanding, type Revocation, revoke } from './revocations.js';
 
-/** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
+/**
+ * Keeps members, their groups and the leader of each group, and makes all decisions about them.
+ *
+ * A member goes offline, or hands over a group, only when it says so or when its lease has run out. Other
+ * processes can only revoke its right to renew the lease.
+ */
 export class MemberRegistry extends StateMachine {
   static override readonly roles = ['decoraft:admin'];
 
@@ -38,6 +46,13 @@ export class MemberRegistry extends StateMachine {
   private readonly state = createState();
   /** Joins of one batch share a log index, but not an incarnation. */
   private lastIncarnation = 0;
+  /**
+   * Log time of the first join, in microseconds. An incarnation is this number plus a log index. The index keeps
+   * it growing through a restore. The time keeps a cluster that is created again from repeating it.
+   */
+  private incarnationBase = 0;
+  private readonly revocations = new Map<string, Revocation>();
+  private readonly handovers = new Map<string, Handover>();
 
   @sub onAnyMemberJoined = event<() => MemberChange>();
   @sub onAnyMemberLeft = event<() => MemberChange>();
@@ -55,30 +70,69 @@ export class MemberRegistry extends StateMachine {
   @sub onChanges = event<() => MembershipChanges>();
 
   /**
-   * Adds a member, online and in exactly the given groups; missing groups are created. If the ID already
-   * belongs to a member, the new process replaces the old one, whose heartbeats and commands are rejected
-   * from now on.
+   * Adds a member, online and in exactly the given groups; missing groups are created. If an earlier process is
+   * online under the ID, this only stops the renewals of its lease, and responds with `waiting`.
    */
   @cmd join(request: JoinRequest): JoinResponse {
     checkJoin(request);
-    const incarnation = Math.max(this.lastIncarnation + 1, this.context.index);
-    const { groups, id = `member-${incarnation}` } = request;
-    if (!this.state.members.has(id)) checkRoomForMember(this.state);
+    const base = this.incarnationBase || Math.floor(this.context.time) * 1_000;
+    const incarnation = request.incarnation ?? Math.max(this.lastIncarnation + 1, base + this.context.index);
+    const { groups, id = generateId(incarnation) } = request;
+    const standing = this.standing({ id, incarnation });
+    const { members, version } = this.state;
+    if (standing === 'replaced' || standing === 'removed') return { kind: standing, version };
+    if (!members.has(id)) checkRoomForMember(this.state);
     checkRoomForGroups(this.state, groups);
+    this.incarnationBase = base;
+    this.lastIncarnation = Math.max(this.lastIncarnation, incarnation);
+    if (standing === 'unknown' && members.get(id)?.isOnline) {
+      revoke(this.state, this.revocations, id, { below: incarnation, reason: 'replaced' });
+      return { kind: 'waiting', version, member: { id, incarnation } };
+    }
+    // From now on the record itself refuses earlier incarnations.
+    this.revocations.delete(id);
     const member = this.transact((transaction) => decisions.join(transaction, request, { id, incarnation }));
-    this.lastIncarnation = incarnation;
-    return { version: this.state.version, member };
+    return { kind: 'joined', version: this.state.version, member };
   }
 
   /**
-   * Removes a member from the membership and all groups. Has no effect if `incarnation` is given and
-   * outdated.
+   * Removes a member from the membership and all groups, for good. An online member stays in the list until its
+   * lease has run out, which is not renewed any more. Has no effect if `incarnation` is given and outdated.
    */
   @cmd leave(id: string, incarnation?: number): MembershipResponse {
     const member = this.state.members.get(id);
     const isCurrent = member && (incarnation === undefined || member.incarnation === incarnation);
+    if (!isCurrent) return { version: this.state.version, changed: false };
+    revoke(this.state, this.revocations, id, { below: member.incarnation + 1, reason: 'removed' });
+    if (!member.isOnline) this.transact((transaction) => decisions.leave(transaction, id));
+    return { version: this.state.version, changed: true };
+  }
+
+  /**
+   * Takes a member offline at once, or removes it. Only for the member itself, after it has ended its lease:
+   * `Member.close` and `Member.leave` call this.
+   */
+  @cmd resign(member: MemberIncarnation, how: 'close' | 'leave'): MembershipResponse {
+    const { id, incarnation } = member;
+    const record = this.state.members.get(id);
     return this.respond((transaction) => {
-      if (isCurrent) decisions.leave(transaction, id);
+      if (record?.incarnation !== incarnation) return;
+      // A delayed heartbeat must not bring the member back, and earlier processes of its ID must not return.
+      const reason = this.revocations.get(id)?.reason ?? 'replaced';
+      if (!hasGeneratedId(member))
+        revoke(this.state, this.revocations, id, { below: incarnation + 1, reason });
+      if (how === 'leave') decisions.leave(transaction, id);
+      else this.endLease(transaction, record);
+    });
+  }
+
+  /**
+   * Elects new leaders in the groups whose lead a member has lost up to `version`. Only for the member itself,
+   * after it has stopped acting as their leader: `Member` calls this.
+   */
+  @cmd confirmHandover(member: MemberIncarnation, version: number): MembershipResponse {
+    return this.respond((transaction) => {
+      if (this.standing(member) === 'current') decisions.finishHandovers(transaction, member.id, version);
     });
   }
 
@@ -88,7 +142,10 @@ export class MemberRegistry extends StateMachine {
     return this.respond((transaction) => decisions.createGroup(transaction, group));
   }
 
-  /** Removes all members from a group and deletes it. */
+  /**
+   * Removes all members from a group and deletes it. If the group is created again, it has no leader until its
+   * former leader has learned of the deletion, or is offline.
+   */
   @cmd deleteGroup(group: string): MembershipResponse {
     return this.respond((transaction) => decisions.deleteGroup(transaction, group));
   }
@@ -107,6 +164,7 @@ export class MemberRegistry extends StateMachine {
     return this.respond((transaction) => decisions.joinGroup(transaction, member.id, group));
   }
 
+  /** Removes a member from a group. Its successor as the leader is elected after `confirmHandover`. */
   @cmd leaveGroup(member: MemberIncarnation, group: string): MembershipResponse {
     this.getCurrentRecord(member);
     return this.respond((transaction) => decisions.leaveGroup(transaction, member.id, group));
@@ -125,7 +183,7 @@ export class MemberRegistry extends StateMachine {
         const member = this.state.members.get(id);
         if (!member?.isOnline) continue;
         if (member.incarnation !== incarnation || member.onlineVersion !== onlineVersion) continue;
-        if (time - lastSeenMs >= member.timeoutMs) decisions.takeOffline(transaction, member);
+        if (time - lastSeenMs >= member.timeoutMs) this.endLease(transaction, member);
       }
     });
   }
@@ -140,7 +198,7 @@ export class MemberRegistry extends StateMachine {
       if (term !== currentTerm) return;
       for (const { id, incarnation } of returning) {
         const member = this.state.members.get(id);
-        if (member && !member.isOnline && member.incarnation === incarnation) {
+        if (member && !member.isOnline && this.standing({ id, incarnation }) === 'current') {
           decisions.bringOnline(transaction, member);
         }
       }
@@ -174,13 +232,13 @@ export class MemberRegistry extends StateMachine {
     return { version, members: ids.flatMap((id) => members.get(id) ?? []) };
   }
 
-  /** Returns the leader of a group; `undefined` if none of its members is online. */
+  /** Returns the leader of a group; `undefined` if it has none. */
   @qry groupLeader(group: string): { version: number; leader: MemberRecord | undefined } {
     const { groups, members, version } = this.state;
     return { version, leader: members.get(groups.get(group)?.leader ?? '') };
   }
 
-  /** Version of this replica. Like the two methods below, for the leader's own process. */
+  /** Version of this replica. Like the methods below, for the leader's own process. */
   get version(): number {
     return this.state.version;
   }
@@ -193,13 +251,29 @@ export class MemberRegistry extends StateMachine {
     return [...this.state.members.values()].filter(({ isOnline }) => isOnline);
   }
 
+  standing(member: MemberIncarnation): Standing {
+    return getStanding(this.state, this.revocations, member);
+  }
+
+  /** Returns the version of the latest handover that a member has yet to confirm; 0 if there is none. */
+  deposedVersion(id: string): number {
+    return decisions.getDeposedVersion(this.handovers, id);
+  }
+
+  /** Takes a member offline. Also removes it if no process is going to start again under its ID. */
+  private endLease(transaction: decisions.MembershipTransaction, member: MemberRecord): void {
+    if (member.isOnline) decisions.takeOffline(transaction, member);
+    const isRemoved = this.revocations.get(member.id)?.reason === 'removed';
+    if (isRemoved || hasGeneratedId(member)) decisions.leave(transaction, member.id);
+  }
+
   private getCurrentRecord({ id, incarnation }: MemberIncarnation): MemberRecord {
-    const member = this.state.members.get(id);
-    if (member?.incarnation === incarnation) return member;
-    throw new DecoraftError(
-      'NotFound',
-      `member ${id} with incarnation ${incarnation} was replaced or removed; join again`,
-    );
+    const standing = this.standing({ id, incarnation });
+    if (standing === 'current') return this.state.members.get(id) as MemberRecord;
+    const subject = `member ${id} with incarnation ${incarnation}`;
+    if (standing === 'unknown')
+      throw new DecoraftError('Unavailable', `${subject} is not in the list; retry when it is online again`);
+    throw new DecoraftError('NotFound', `${subject} has ended, or was replaced or removed; join again`);
   }
 
   private respond(decide: (transaction: decisions.MembershipTransaction) => void): MembershipResponse {
@@ -210,7 +284,7 @@ export class MemberRegistry extends StateMachine {
   }
 
   private transact<Result>(decide: (transaction: decisions.MembershipTransaction) => Result): Result {
-    const transaction = new decisions.MembershipTransaction(this.state, this.context.time);
+    const transaction = new decisions.MembershipTransaction(this.state, this.handovers, this.context.time);
     const result = decide(transaction);
     const { changes } = transaction;
     for (const change of changes) this.notify(change);
@@ -246,4 +320,12 @@ export class MemberRegistry extends StateMachine {
         return unreachable(change);
     }
   }
+}
+
+function generateId(incarnation: number): string {
+  return `member-${incarnation}`;
+}
+
+function hasGeneratedId({ id, incarnation }: MemberIncarnation): boolean {
+  return id === generateId(incarnation);
 }

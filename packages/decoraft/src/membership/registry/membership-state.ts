@@ -100,13 +100,36 @@ function getGroup(state: MembershipState, name: string): GroupRecord {
 /** A change without its version. */
 type Unversioned<Change> = Change extends MembershipChange ? Omit<Change, 'version'> : never;
 
+/**
+ * A member has lost the lead of a group while it was online, and may still act as its leader. The group has no
+ * leader until that member has confirmed the loss, or is offline.
+ */
+export interface Handover {
+  /** ID of the former leader. */
+  readonly id: string;
+  /** Version at which it lost the lead. */
+  readonly version: number;
+}
+
+/** @param handovers `undefined` while a release of the registry is active that has none. */
+export function getDeposedVersion(handovers: ReadonlyMap<string, Handover> | undefined, id: string): number {
+  let version = 0;
+  for (const handover of handovers?.values() ?? [])
+    if (handover.id === id) version = Math.max(version, handover.version);
+  return version;
+}
+
 /** Collects the changes of one command. Each recorded change gets the next version and is applied at once. */
 export class MembershipTransaction {
   readonly changes: MembershipChange[] = [];
 
-  /** @param nowMs Log time of the command. */
+  /**
+   * @param handovers By the name of the group, which may have been deleted.
+   * @param nowMs Log time of the command.
+   */
   constructor(
     readonly state: MembershipState,
+    readonly handovers: Map<string, Handover>,
     readonly nowMs: number,
   ) {}
 
@@ -122,8 +145,8 @@ export class MembershipTransaction {
 }
 
 /**
- * Adds a member, or replaces one with the same ID: then the old incarnation first goes offline, and leaves
- * the groups that the request does not name.
+ * Adds a member, or updates the record of its ID, which leaves the groups that the request does not name. That
+ * record must be offline, or belong to the same incarnation.
  */
 export function join(
   transaction: MembershipTransaction,
@@ -147,18 +170,22 @@ export function join(
     };
     transaction.record({ kind: 'member-joined', member });
   } else {
-    if (existing.isOnline) takeOffline(transaction, existing);
     for (const group of existing.groups) if (!groups.includes(group)) leaveGroup(transaction, id, group);
-    const offline = getMember(transaction, id);
-    bringOnline(transaction, { ...offline, address, metadata, incarnation, timeoutMs });
+    const updated = { ...getMember(transaction, id), address, metadata, incarnation, timeoutMs };
+    if (!existing.isOnline) bringOnline(transaction, updated);
   }
   for (const group of groups) joinGroup(transaction, id, group);
   return getMember(transaction, id);
 }
 
+/** Removes a member whose lease has ended. */
 export function leave(transaction: MembershipTransaction, id: string): void {
-  for (const group of getMember(transaction, id).groups) leaveGroup(transaction, id, group);
+  for (const group of getMember(transaction, id).groups) {
+    removeFromGroup(transaction, id, group);
+    electLeader(transaction, group);
+  }
   transaction.record({ kind: 'member-left', member: getMember(transaction, id) });
+  finishHandovers(transaction, id);
 }
 
 export function createGroup(transaction: MembershipTransaction, group: string): void {
@@ -169,8 +196,7 @@ export function createGroup(transaction: MembershipTransaction, group: string): 
 export function deleteGroup(transaction: MembershipTransaction, name: string): void {
   const group = transaction.state.groups.get(name);
   if (!group) return;
-  // First, so that removing the members elects no new leaders.
-  setLeader(transaction, name, undefined);
+  depose(transaction, name);
   for (const id of group.members) removeFromGroup(transaction, id, name);
   transaction.record({ kind: 'group-deleted', group: name });
 }
@@ -187,10 +213,28 @@ export function joinGroup(transaction: MembershipTransaction, id: string, group:
 
 export function leaveGroup(transaction: MembershipTransaction, id: string, group: string): void {
   if (!getMember(transaction, id).groups.includes(group)) return;
+  if (getGroup(transaction.state, group).leader === id) depose(transaction, group);
   removeFromGroup(transaction, id, group);
-  electLeader(transaction, group);
 }
 
+/** Takes the lead from a member whose lease may still be valid. */
+function depose(transaction: MembershipTransaction, group: string): void {
+  const { leader } = getGroup(transaction.state, group);
+  if (leader === undefined) return;
+  transaction.handovers.set(group, { id: leader, version: transaction.nextVersion });
+  setLeader(transaction, group, undefined);
+}
+
+/** Elects the successors of a member in the groups whose lead it has lost up to a version. */
+export function finishHandovers(transaction: MembershipTransaction, id: string, version = Infinity): void {
+  for (const [group, handover] of transaction.handovers) {
+    if (handover.id !== id || handover.version > version) continue;
+    transaction.handovers.delete(group);
+    if (transaction.state.groups.has(group)) electLeader(transaction, group);
+  }
+}
+
+/** Takes a member offline whose lease has ended. */
 export function takeOffline(transaction: MembershipTransaction, member: MemberRecord): void {
   const offline = { ...member, isOnline: false, sinceMs: transaction.nowMs };
   transaction.record({ kind: 'member-offline', member: offline });
@@ -198,6 +242,7 @@ export function takeOffline(transaction: MembershipTransaction, member: MemberRe
     transaction.record({ kind: 'group-member-offline', group, member: offline });
     electLeader(transaction, group);
   }
+  finishHandovers(transaction, member.id);
 }
 
 export function bringOnline(transaction: MembershipTransaction, member: MemberRecord): void {
@@ -218,9 +263,10 @@ function removeFromGroup(transaction: MembershipTransaction, id: string, group: 
 
 /**
  * Keeps the leader while it is online and in the group. Otherwise elects the online member with the smallest
- * ID.
+ * ID, unless a {@link Handover} is pending.
  */
 function electLeader(transaction: MembershipTransaction, name: string): void {
+  if (transaction.handovers.has(name)) return;
   const { groups, members } = transaction.state;
   const { leader, members: ids } = groups.get(name) as GroupRecord;
   const online = ids.filter((id) => members.get(id)?.isOnline);
@@ -250,12 +296,20 @@ export const MAX_GROUPS_PER_MEMBER = 256;
 const MAX_NAME_LENGTH = 256;
 /** Maximum total length of all keys and values, in UTF-16 code units. */
 const MAX_METADATA_LENGTH = 4_096;
+/** Leaves room for 10^15 later incarnations below `Number.MAX_SAFE_INTEGER`. */
+const MAX_INCARNATION = 8e15;
 const MIN_TIMEOUT_MS = 500;
 const MAX_TIMEOUT_MS = 24 * 60 * 60 * 1_000;
 
 /** @throws DecoraftError `InvalidArgument` */
-export function checkJoin({ address, groups, id, metadata, timeoutMs }: JoinRequest): void {
+export function checkJoin({ address, groups, id, incarnation, metadata, timeoutMs }: JoinRequest): void {
   if (id !== undefined) checkName('id', id);
+  if (incarnation !== undefined && !(Number.isInteger(incarnation) && incarnation <= MAX_INCARNATION)) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `incarnation must come from an earlier join, got ${incarnation}`,
+    );
+  }
   checkName('address', address);
   if (groups.length > MAX_GROUPS_PER_MEMBER) {
     throw new DecoraftError(

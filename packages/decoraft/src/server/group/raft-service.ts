@@ -252,6 +252,11 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.node?.logClock.now() ?? 0;
   }
 
+  /** Identifies the cluster; 0 before the start. Changes with a restore, and when the cluster is created again. */
+  get clusterFingerprint(): number {
+    return this.#lifecycle.node?.cluster ?? 0;
+  }
+
   /**
    * Transfers leadership, whichever node is the leader now.
    *

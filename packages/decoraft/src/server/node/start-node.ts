@@ -60,6 +60,7 @@ async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions
     const unfinished = await processWorkers.stop(shutdownTimeoutMs);
     if (unfinished.length > 0)
       logger.log('warn', describeUnfinished(unfinished, 'shutdownTimeoutMs', shutdownTimeoutMs));
+    await Promise.all(processWorkers.sayFarewells());
     const closing = close();
     closing.catch((err: unknown) => logger.log('error', 'could not close the node', { err }));
     // A start may take long, and has nothing to hand over.

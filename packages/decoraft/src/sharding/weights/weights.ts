@@ -1,3 +1,4 @@
+import { createDeferred, type DecoraftError } from '../../base/index.js';
 import { type Cluster, ResumingWatcher } from '../../client/index.js';
 import { ShardWeightsClient } from './generated/shard-weights.client.js';
 
@@ -21,8 +22,9 @@ export function withWeights(ids: readonly string[], view: WeightsView | undefine
   return ids.map((id) => ({ id, weight: weights.get(id) ?? 1 }));
 }
 
-/** Keeps the weights of a machine up to date in this process. Versions never go back. */
+/** Keeps the weights of a machine up to date in this process. Versions only go back after a restore. */
 export class WeightsWatcher {
+  readonly #ended = createDeferred<DecoraftError | undefined>();
   #follower: ResumingWatcher<WeightsView> | undefined;
   #listener: (() => void) | undefined;
   #view: WeightsView = { version: -1, weights: [] };
@@ -39,8 +41,11 @@ export class WeightsWatcher {
       subscribe: (options) => client.with(options).onWeightsChanged(),
       load: async () => weights.#load(await client.view()),
       apply: (view) => weights.#apply(view),
-      onEnd: () => void weights.close(),
+      onCurrentChanged: () => weights.#listener?.(),
+      onEnd: (reason) => weights.#ended.resolve(reason),
     });
+    const isCurrent = new Promise<void>((resolve) => weights.listen(resolve));
+    if (!weights.isCurrent) await Promise.race([isCurrent, weights.ended]);
     return weights;
   }
 
@@ -48,7 +53,16 @@ export class WeightsWatcher {
     return this.#view;
   }
 
-  /** Sets the listener, which is called whenever {@link view} changes. */
+  get isCurrent(): boolean {
+    return this.#follower?.isCurrent === true;
+  }
+
+  /** Resolves if the connection ends this watcher: to the error, or to `undefined` if the connection is closed. */
+  get ended(): Promise<DecoraftError | undefined> {
+    return this.#ended.promise;
+  }
+
+  /** Sets the listener, which is called whenever {@link view} or {@link isCurrent} changes. */
   listen(listener: () => void): void {
     this.#listener = listener;
   }

@@ -6,7 +6,8 @@ export const TABLE = `
 service Heartbeats
 rpc beat(member: MemberIncarnation): HeartbeatResponse
 rpc beatHere(member: MemberIncarnation): HeartbeatResponse
-type HeartbeatResponse = { kind: "heard"; version: number; onlineVersion: number; leader: string } |
-  { kind: "replaced"; version: number } | { kind: "gone"; version: number }
+type HeartbeatResponse = { kind: "heard"; version: number; onlineVersion: number; deposedVersion: number;
+  groups: string[]; cluster: number; leader: string } | { kind: "unknown" | "replaced" | "removed";
+  version: number }
 type MemberIncarnation = { id: string; incarnation: number }
 `;

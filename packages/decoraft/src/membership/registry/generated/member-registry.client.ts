@@ -26,6 +26,9 @@ import { TABLE } from './member-registry.table.js';
 
 /**
  * Keeps members, their groups and the leader of each group, and makes all decisions about them.
+ *
+ * A member goes offline, or hands over a group, only when it says so or when its lease has run out. Other
+ * processes can only revoke its right to renew the lease.
  * @see {@link MemberRegistry}
  */
 export class MemberRegistryClient extends MachineClient {
@@ -163,9 +166,8 @@ export class MemberRegistryClient extends MachineClient {
   }
 
   /**
-   * Adds a member, online and in exactly the given groups; missing groups are created. If the ID already
-   * belongs to a member, the new process replaces the old one, whose heartbeats and commands are rejected
-   * from now on.
+   * Adds a member, online and in exactly the given groups; missing groups are created. If an earlier process is
+   * online under the ID, this only stops the renewals of its lease, and responds with `waiting`.
    * @see {@link MemberRegistry.join}
    */
   join(request: JoinRequest): Promise<JoinResponse> {
@@ -173,12 +175,30 @@ export class MemberRegistryClient extends MachineClient {
   }
 
   /**
-   * Removes a member from the membership and all groups. Has no effect if `incarnation` is given and
-   * outdated.
+   * Removes a member from the membership and all groups, for good. An online member stays in the list until its
+   * lease has run out, which is not renewed any more. Has no effect if `incarnation` is given and outdated.
    * @see {@link MemberRegistry.leave}
    */
   leave(id: string, incarnation?: number): Promise<MembershipResponse> {
     return this.command('leave', [id, incarnation]);
+  }
+
+  /**
+   * Takes a member offline at once, or removes it. Only for the member itself, after it has ended its lease:
+   * `Member.close` and `Member.leave` call this.
+   * @see {@link MemberRegistry.resign}
+   */
+  resign(member: MemberIncarnation, how: 'close' | 'leave'): Promise<MembershipResponse> {
+    return this.command('resign', [member, how]);
+  }
+
+  /**
+   * Elects new leaders in the groups whose lead a member has lost up to `version`. Only for the member itself,
+   * after it has stopped acting as their leader: `Member` calls this.
+   * @see {@link MemberRegistry.confirmHandover}
+   */
+  confirmHandover(member: MemberIncarnation, version: number): Promise<MembershipResponse> {
+    return this.command('confirmHandover', [member, version]);
   }
 
   /** @see {@link MemberRegistry.createGroup} */
@@ -187,7 +207,8 @@ export class MemberRegistryClient extends MachineClient {
   }
 
   /**
-   * Removes all members from a group and deletes it.
+   * Removes all members from a group and deletes it. If the group is created again, it has no leader until its
+   * former leader has learned of the deletion, or is offline.
    * @see {@link MemberRegistry.deleteGroup}
    */
   deleteGroup(group: string): Promise<MembershipResponse> {
@@ -202,7 +223,10 @@ export class MemberRegistryClient extends MachineClient {
     return this.command('joinGroup', [member, group]);
   }
 
-  /** @see {@link MemberRegistry.leaveGroup} */
+  /**
+   * Removes a member from a group. Its successor as the leader is elected after `confirmHandover`.
+   * @see {@link MemberRegistry.leaveGroup}
+   */
   leaveGroup(member: MemberIncarnation, group: string): Promise<MembershipResponse> {
     return this.command('leaveGroup', [member, group]);
   }
@@ -258,7 +282,7 @@ export class MemberRegistryClient extends MachineClient {
   }
 
   /**
-   * Returns the leader of a group; `undefined` if none of its members is online.
+   * Returns the leader of a group; `undefined` if it has none.
    * @see {@link MemberRegistry.groupLeader}
    */
   groupLeader(group: string): Promise<{ version: number; leader: MemberRecord | undefined }> {

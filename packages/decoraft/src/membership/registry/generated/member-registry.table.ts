@@ -18,6 +18,8 @@ sub onAnyGroupDeleted(): GroupChange
 sub onChanges(): MembershipChanges
 cmd join(request: JoinRequest): JoinResponse
 cmd leave(id: string, incarnation?: number): MembershipResponse
+cmd resign(member: MemberIncarnation, how: "close" | "leave"): MembershipResponse
+cmd confirmHandover(member: MemberIncarnation, version: number): MembershipResponse
 cmd createGroup(group: string): MembershipResponse
 cmd deleteGroup(group: string): MembershipResponse
 cmd joinGroup(member: MemberIncarnation, group: string): MembershipResponse
@@ -36,9 +38,10 @@ type GroupLeaderChange = { kind: "group-leader-changed"; version: number; group:
 type GroupMemberChange = { kind: "group-member-joined" | "group-member-left" | "group-member-online" |
   "group-member-offline"; version: number; group: string; member: MemberRecord }
 type GroupRecord = { name: string; members: string[]; leader?: string; createdVersion: number }
-type JoinRequest = { id?: string; address: string; metadata: Record<string, string>; groups: string[];
-  timeoutMs: number }
-type JoinResponse = { version: number; member: MemberRecord }
+type JoinRequest = { id?: string; incarnation?: number; address: string; metadata: Record<string, string>;
+  groups: string[]; timeoutMs: number }
+type JoinResponse = { kind: "joined"; version: number; member: MemberRecord } | { kind: "waiting";
+  version: number; member: MemberIncarnation } | { kind: "replaced" | "removed"; version: number }
 type MemberChange = { kind: "member-joined" | "member-left" | "member-online" | "member-offline";
   version: number; member: MemberRecord }
 type MemberIncarnation = { id: string; incarnation: number }
