@@ -66,7 +66,8 @@ describe('a node', () => {
     const joining = startNode({ id: 'b', dataDir: ':memory:', peers, join: [a], machines, services });
     const status = later(await connect([b])).service('status');
     await expect(status.call('id', [], { timeoutMs: 200 })).rejects.toMatchObject({
-      code: 'DeadlineExceeded',
+      code: 'Indeterminate',
+      cause: { code: 'DeadlineExceeded' },
     });
     const call = status.call('id');
     later(

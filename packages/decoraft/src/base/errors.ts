@@ -187,6 +187,34 @@ export function amendError(
   return new DecoraftError(code, message, { ...(cause !== undefined && { cause }), data, mayHaveHappened });
 }
 
+/** Their next step or HTTP status also tells a caller to repeat a call. */
+const OTHER_REPEATABLE_CODES: readonly ErrorCode[] = [
+  'SchemaMismatch',
+  'SessionExpired',
+  'NoSpace',
+  'DiskFull',
+];
+
+/**
+ * Returns the error for a call that has run, or may have. An error that would tell the caller to repeat the call
+ * becomes the cause of an `Indeterminate`. Others are returned unchanged.
+ *
+ * @param what Names the call.
+ */
+export function withoutRetryAdvice(error: DecoraftError, what: string): DecoraftError {
+  const advisesRetry =
+    error.nextStep === 'try later' ||
+    error.nextStep === 'ask another node' ||
+    error.retryAfterMs !== undefined ||
+    hasCode(error, ...OTHER_REPEATABLE_CODES) ||
+    // These two describe the login of a connection that the method has used, not that of its caller.
+    getDetail(error, 'reset') !== undefined ||
+    getDetail(error, 'isTokenRefused') !== undefined;
+  if (!advisesRetry) return error;
+  const message = `${what} may have run, and ended with ${withoutAdvice(error.message)}; check its effect before you repeat it`;
+  return new DecoraftError('Indeterminate', message, { cause: error });
+}
+
 /** Puts the frames of the user's code before an error's own, so that a test runner shows the line that has thrown. */
 export function prependFrames(error: DecoraftError, stack: string | undefined): DecoraftError {
   if (stack === undefined) return error;

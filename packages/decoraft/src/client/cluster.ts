@@ -195,7 +195,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
-  readonly #keepsStandbys: boolean;
+  #keepsStandbys: boolean;
   readonly #login: Login | undefined;
   readonly #epochOptions: Omit<EpochOptions, 'seen'>;
   #epoch: Epoch;
@@ -278,6 +278,12 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const refresh = () => this.#info(undefined, {});
     this.#memberRefresher = new MemberRefresher({ clock, random, nodes: this.#nodes, refresh });
     this.#memberRefresher.start();
+    this.#nodes.onSpread = () => {
+      // The standbys are the members over which the calls of services rotate.
+      this.#keepsStandbys = true;
+      // Without an address, a server that hosts no group would be asked again and again.
+      this.#info(this.#nodes.connectedAddresses[0], {}).catch(() => this.#memberRefresher.invalidate());
+    };
     this.#followPool(pool);
     this.#monitor = new ConnectionMonitor({
       clock,

@@ -7,10 +7,11 @@ import {
   onAbort,
   type Resolvers,
   waitForItem,
+  withoutRetryAdvice,
   withTimeout,
 } from '../base/index.js';
 import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
-import { decodeValue, encodeValue, methodId, serviceId } from '../rpc/index.js';
+import { decodeValue, encodeValue, isBuiltInService, methodId, serviceId } from '../rpc/index.js';
 import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
   CallArguments,
@@ -49,8 +50,11 @@ export interface ServiceTarget {
 }
 
 /**
- * Calls service methods. Each call runs at most once. A call without streams moves on to another node if the
- * first lacks the method or is shutting down.
+ * Calls service methods. Each call runs at most once. Unless it sends a stream, it moves on to another node if
+ * the first lacks the method or is shutting down.
+ *
+ * An error whose next step is "try later" means that the method has not run. After a timeout, a lost connection
+ * or such an error of the method itself, the call fails with `Indeterminate`, whose `cause` is that error.
  */
 export interface ServiceCaller {
   /**
@@ -115,10 +119,9 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers, reset: AbortSignal): void {
-    const { address, nodes } = this.#options;
     try {
       const unary = new UnaryCall(this.#options, call, request, resolvers, reset);
-      const connected = nodes.findConnected(address);
+      const connected = this.#findConnected(call);
       if (connected) return unary.send(connected);
       this.#connect(call, request.options).then(
         (route) => unary.send(route),
@@ -141,20 +144,36 @@ export class ServiceCalls implements ServiceCaller {
     try {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       const args = encodeArguments(this.#options, call, request);
-      const { channel } = await this.#connect(call, request.options);
+      const first = this.#findConnected(call) ?? (await this.#connect(call, request.options));
       const { method, service } = getServiceIds(call);
-      const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata };
-      const open = (): AsyncIterable<Uint8Array> =>
-        source
+      const routes: Route[] = [];
+      const open = (route: Route): AsyncIterable<Uint8Array> => {
+        const { channel } = route;
+        const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata };
+        routes.push(route);
+        channel.expectResponse();
+        return source
           ? channel.bidirectionalStream(service, method, args.bytes, source.payloads, options)
           : channel.stream(service, method, args.bytes, options);
+      };
+      const attempts = { args, routes, sendsStream: source !== undefined };
+      const findNext = (reason: unknown) => findNextRoute(this.#options, attempts, reason);
       const toCallerError = (thrown: unknown): unknown =>
         source ? source.toCallerError(thrown) : toServiceError(thrown, call);
-      return decodeItems(streamWithContract(args, open, !source), toCallerError);
+      return decodeItems(repeatRefused(first, open, findNext), toCallerError);
     } catch (thrown) {
       request.options.signal?.throwIfAborted();
       throw toServiceError(thrown, call);
     }
+  }
+
+  #findConnected(call: ServiceCall): Route | undefined {
+    const { address, nodes } = this.#options;
+    if (address !== undefined) return nodes.findConnected(address);
+    // A stream of the caller cannot move on from a member that lacks the service. Built-in services describe a node.
+    return nodes.findForService(
+      'source' in call || isBuiltInService(getServiceName(call)) ? 'configured' : 'all',
+    );
   }
 
   #connect(call: ServiceCall, options: CallOptions): Promise<Route> {
@@ -165,7 +184,7 @@ export class ServiceCalls implements ServiceCaller {
         `${getServiceName(call)}.${call.name}: no node reachable ${describeTimeLimit(options)}; the method was not called, safe to retry`,
       );
     const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    const reached = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
+    const reached = address === undefined ? nodes.toService(signal) : nodes.to(address, signal);
     return withTimeout(clock, timeoutMs, reached, createTimeoutError, signal);
   }
 }
@@ -190,10 +209,15 @@ function getServiceIds({ method, service }: ServiceCall): {
   throw new DecoraftError('InvalidArgument', message);
 }
 
-/** Converts an error of a call. Names the call if the node lacks the service or method, and has only IDs. */
+/**
+ * Converts an error of a call. Names the call if the node lacks the service or method, and has only IDs. Never
+ * tells the caller to repeat a method that may have run.
+ */
 function toServiceError(thrown: unknown, call: ServiceCall): DecoraftError {
   const error = DecoraftError.from(thrown);
   const target = getServiceName(call);
+  if (error.mayHaveHappened && !isBuiltInService(target))
+    return withoutRetryAdvice(error, `${target}.${call.name}`);
   if (error.code === 'SchemaMismatch')
     return explainContractMismatch(error, { contract: call.contract, target });
   return error.code === 'Unimplemented' ? amendError(error, { prefix: `${target}.${call.name}: ` }) : error;
@@ -376,6 +400,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#routes.push(route);
     try {
       this.#reset.throwIfAborted();
+      route.channel.expectResponse();
       route.channel.start(service, method, this.#args.bytes, options, this, this.#source?.payloads);
     } catch (thrown) {
       this.fail(thrown);
@@ -407,16 +432,38 @@ class UnaryCall implements Resolvers<Uint8Array> {
    * `reason`.
    */
   async #repeat(reason: unknown): Promise<void> {
-    const { address, nodes } = this.#options;
-    const isAdapted = this.#args.adapt(DecoraftError.from(reason));
-    // A stream cannot be sent again: only later calls adapt.
-    if (this.#source) throw reason;
-    if (isAdapted) return this.send(this.#routes.at(-1)!);
-    const mayMove = address === undefined && isRefusal(reason);
-    const other = mayMove && (await nodes.toOther(this.#routes.map((route) => route.address)));
-    if (!other) throw reason;
-    this.send(other);
+    const attempts = { args: this.#args, routes: this.#routes, sendsStream: this.#source !== undefined };
+    this.send(await findNextRoute(this.#options, attempts, reason));
   }
+}
+
+interface Attempts {
+  readonly args: CallArguments;
+  /** The routes of all attempts so far. */
+  readonly routes: readonly Route[];
+  readonly sendsStream: boolean;
+}
+
+/**
+ * Returns the route for another attempt at a call that was refused: the same one if the arguments could be adapted
+ * to the node's contract, or another node. Otherwise throws `reason`.
+ */
+async function findNextRoute(
+  { address, nodes }: ServiceCallsOptions,
+  { args, routes, sendsStream }: Attempts,
+  reason: unknown,
+): Promise<Route> {
+  const error = DecoraftError.from(reason);
+  // The method may have passed on the refusal of a call that it has made itself.
+  if (error.mayHaveHappened) throw reason;
+  const isAdapted = args.adapt(error);
+  // A stream cannot be sent again: only later calls adapt.
+  if (sendsStream) throw reason;
+  if (isAdapted) return routes.at(-1)!;
+  const mayMove = address === undefined && isRefusal(error);
+  const other = mayMove && (await nodes.toOtherService(routes.map((route) => route.address)));
+  if (!other) throw reason;
+  return other;
 }
 
 function encodeArguments(
@@ -430,8 +477,7 @@ function encodeArguments(
 
 /** Whether the method did not run because the node has another build or is shutting down. */
 function isRefusal(thrown: unknown): boolean {
-  if (getNodeContracts(thrown).contract) return true;
-  return hasCode(thrown, 'Unimplemented', 'Unavailable') && !DecoraftError.from(thrown).mayHaveHappened;
+  return getNodeContracts(thrown).contract !== undefined || hasCode(thrown, 'Unimplemented', 'Unavailable');
 }
 
 function createRequest(kind: 'service' | 'stream', call: ServiceCall, options: CallOptions): ClientRequest {
@@ -448,33 +494,19 @@ function createSource(
   return 'source' in call ? new ArgumentStream(call, source, ended) : undefined;
 }
 
-/**
- * Opens a stream, and opens it again with the node's contract if the node rejects the client's, before any
- * item.
- *
- * @param mayRepeat False if the caller sends a stream, which cannot be sent again.
- */
-function streamWithContract(
-  args: CallArguments,
-  open: () => AsyncIterable<Uint8Array>,
-  mayRepeat: boolean,
-): AsyncIterable<Uint8Array> {
-  let opened = open();
-  const reopen = async function* (): AsyncGenerator<Uint8Array, void> {
-    for (let count = 0; ;) {
-      try {
-        for await (const payload of opened) {
-          count++;
-          yield payload;
-        }
-        return;
-      } catch (thrown) {
-        if (count > 0 || !args.adapt(DecoraftError.from(thrown)) || !mayRepeat) throw thrown;
-        opened = open();
-      }
+/** Opens a stream, and again on the next route if a node refuses it. A refusal never follows an item. */
+async function* repeatRefused(
+  first: Route,
+  open: (route: Route) => AsyncIterable<Uint8Array>,
+  findNext: (reason: unknown) => Promise<Route>,
+): AsyncGenerator<Uint8Array, void> {
+  for (let route = first; ;) {
+    try {
+      return yield* open(route);
+    } catch (thrown) {
+      route = await findNext(thrown);
     }
-  };
-  return reopen();
+  }
 }
 
 async function* decodeItems(
@@ -496,8 +528,8 @@ export interface RemoteService {
    * @param method The name of the handler.
    * @param args Its positional arguments.
    * @param options `timeoutMs`, `signal` and `metadata`.
-   * @throws DecoraftError An error of the handler; `Unimplemented` if the service or method
-   *   does not exist; `Unavailable` or `DeadlineExceeded`.
+   * @throws DecoraftError An error of the handler; `Unimplemented` if the service or method does not exist;
+   *   `Unavailable` or `Overloaded` if the method has not run; `Indeterminate` if it may have.
    */
   call(method: string, args?: readonly unknown[], options?: CallOptions): Promise<unknown>;
   /**

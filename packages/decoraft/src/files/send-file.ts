@@ -118,5 +118,10 @@ async function sendToNode(
       ? amendError(thrown, { prefix: `${path} to ${address}: ` })
       : thrown;
   };
-  await retry(attempt, { clock: systemClock, signal, getDelayMs });
+  // Each call of `Files` may be repeated, so its own error says more than `Indeterminate`.
+  const attemptWithOwnErrors = (): Promise<void> =>
+    attempt().catch((thrown: unknown) => {
+      throw hasCode(thrown, 'Indeterminate') ? ((thrown as DecoraftError).cause ?? thrown) : thrown;
+    });
+  await retry(attemptWithOwnErrors, { clock: systemClock, signal, getDelayMs });
 }

@@ -97,7 +97,8 @@ export class Caller {
   readonly #windows = new WeakMap<object, CallWindow>();
   readonly #credentials: Credentials;
   readonly #forget: () => void;
-  readonly #address: string;
+  /** The address of this node. */
+  readonly address: string;
   /** Returns the first connection as the gate has identified it. */
   #getVisitor: (() => Visitor | undefined) | undefined;
   #cluster: Cluster | undefined;
@@ -110,7 +111,7 @@ export class Caller {
     this.#options = options;
     this.#credentials = credentials;
     this.#forget = forget;
-    this.#address = options.getAddress();
+    this.address = options.getAddress();
     this.connected = this.#connect();
   }
 
@@ -137,7 +138,7 @@ export class Caller {
   openChannel(): Promise<Channel> {
     const { clock, server } = this.#options;
     const { token } = this.#credentials;
-    return openChannel(this.#address, {
+    return openChannel(this.address, {
       clock,
       limits: server.limits,
       token,
@@ -174,14 +175,14 @@ export class Caller {
     const transport = this.#createDialer(() => this.#close());
     const pool = new ChannelPool({ clock, random, limits: server.limits, token, transport });
     try {
-      await pool.channel(this.#address);
+      await pool.channel(this.address);
     } catch (thrown) {
       pool.close();
       this.#end();
       throw thrown;
     }
     this.#cluster = new Cluster({
-      addresses: [this.#address],
+      addresses: [this.address],
       pool,
       clock,
       random,
@@ -201,7 +202,7 @@ export class Caller {
     const { certificate, remoteAddress } = this.#credentials;
     return {
       dial: async (address, events) => {
-        if (address !== this.#address) throw createRefusal('Unavailable', `${address} is another node`);
+        if (address !== this.address) throw createRefusal('Unavailable', `${address} is another node`);
         const { connection, getVisitor } = this.#options.server.connect(
           { certificate, remoteAddress },
           {

@@ -8,6 +8,7 @@ import {
   type Logger,
   onAbort,
   ThrottledLogger,
+  withoutRetryAdvice,
 } from '../base/index.js';
 import type { Cluster, MachineCall } from '../client/index.js';
 import {
@@ -109,6 +110,8 @@ interface Match {
 
 /** A request that the gate has counted. */
 interface Exchange {
+  /** Set when a command or the method of a service is about to start. */
+  mayHaveEffect: boolean;
   readonly request: ApiRequest;
   readonly pass: Pass;
   readonly caller: Caller;
@@ -216,20 +219,21 @@ export class HttpApi implements HttpHandlers {
   async #serve(request: ApiRequest, caller: Caller): Promise<ApiResponse> {
     const cluster = await caller.connected;
     const pass = await caller.begin();
+    const exchange: Exchange = { request, pass, caller, cluster, mayHaveEffect: false };
     let end = (): void => caller.end(pass);
     let response: ApiResponse;
     try {
       if (request.seat) pass.occupy(request.seat);
       // The body is only read in the user's turn.
       await pass.work(() => undefined);
-      response = await this.#respond({ request, pass, caller, cluster });
+      response = await this.#respond(exchange);
     } catch (thrown) {
       response = toProblemResponse(explainCancellation(this.#toPublicError(thrown), caller));
     }
     try {
       const { body } = response;
       if (typeof body === 'string' && body.length <= SMALL_BODY_LENGTH) return response;
-      if (typeof body === 'string') holdResponse(pass, request, body.length);
+      if (typeof body === 'string') holdResponse(exchange, body.length);
       // A stream or a large body counts until it is sent.
       if (request.ended.aborted) return response;
       onAbort(request.ended, end);
@@ -262,6 +266,7 @@ export class HttpApi implements HttpHandlers {
     const group = cluster.group(target.group?.group ?? DEFAULT_GROUP);
     const call = { ...exchange, ...route, cluster: group, args, entity };
     if (isStream(call)) return openStream(this.#describeStream(call));
+    exchange.mayHaveEffect = kind === 'cmd' || kind === 'rpc';
     // Starting a call encodes its arguments.
     const start = async () =>
       pass.work(() => (call.awaited ? callAndAwait(call, call.awaited) : callOnce(call)));
@@ -296,7 +301,7 @@ export class HttpApi implements HttpHandlers {
     if (!target.group) {
       const open = (signal: AbortSignal) =>
         toMessages(getService(call).stream(operation.name, args, { signal }));
-      return { ...common, openMs: SERVICE_OPEN_MS, isFinite: true, open };
+      return { ...common, openMs: SERVICE_OPEN_MS, serviceMethod: `${target.name}.${operation.name}`, open };
     }
     const { group, limits } = target.group;
     const lastEventId = getHeader(request, 'last-event-id') || undefined;
@@ -495,17 +500,18 @@ function encodeCall({ args, operation, target }: ApiCall): Call {
   };
 }
 
-function getService({ cluster, target: { id, name } }: ApiCall) {
-  return cluster.service(id === undefined ? name : { id, name });
+function getService({ caller, cluster, target: { id, name } }: ApiCall) {
+  return cluster.node(caller.address).service(id === undefined ? name : { id, name });
 }
 
-/** @throws DecoraftError `Overloaded` */
-function holdResponse(pass: Pass, { method }: ApiRequest, bytes: number): void {
+/** @throws DecoraftError `Overloaded`; `Indeterminate` if the call has had its effect by now. */
+function holdResponse({ mayHaveEffect, pass, request }: Exchange, bytes: number): void {
   try {
     pass.hold(bytes);
   } catch (thrown) {
     const prefix = `no room for a response of ${bytes} bytes: `;
-    throw amendError(DecoraftError.from(thrown), { prefix, mayHaveHappened: method === 'POST' });
+    const error = amendError(DecoraftError.from(thrown), { prefix });
+    throw mayHaveEffect ? withoutRetryAdvice(error, quote(request.path)) : error;
   }
 }
 

@@ -1,5 +1,12 @@
 /** Server-sent events (WHATWG HTML, §9.2). */
-import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '../base/index.js';
+import {
+  type Clock,
+  createRefusal,
+  DecoraftError,
+  onAbort,
+  type Timer,
+  withoutRetryAdvice,
+} from '../base/index.js';
 import type { LiveQuery, LiveSnapshot } from '../client/index.js';
 import { toRevealedJson } from '../protocol/index.js';
 import type { ApiResponse, Pass } from '../rpc/server/index.js';
@@ -32,8 +39,11 @@ export interface StreamOptions {
   readonly ended: AbortSignal;
   /** An error within this time is the status of the response. A later one is an event. */
   readonly openMs: number;
-  /** Whether an event `end` follows the last message, so that a client can tell it from a lost connection. */
-  readonly isFinite?: boolean;
+  /**
+   * Names the method, for the stream of a service. No error then tells the client to repeat a call that has started.
+   * An event `end` follows the last message, so that a client can tell it from a lost connection.
+   */
+  readonly serviceMethod?: string;
   /** Must end soon after the signal has aborted. */
   readonly open: (signal: AbortSignal) => AsyncGenerator<readonly Message[], void>;
 }
@@ -53,7 +63,7 @@ export async function openStream(options: StreamOptions): Promise<ApiResponse> {
   });
   const reader = new TimedReader(source, clock);
   const first = await reader.read(options.openMs);
-  if (stopping.signal.aborted) throw createEndedError();
+  if (stopping.signal.aborted) throw toStartedError(createEndedError(), options);
   return { status: 200, headers: HEADERS, body: format(first, reader, options, stopping.signal) };
 }
 
@@ -62,9 +72,10 @@ type Read = IteratorResult<readonly Message[], void> | undefined;
 async function* format(
   first: Read,
   reader: TimedReader,
-  { ended, isFinite, pass }: StreamOptions,
+  options: StreamOptions,
   stopped: AbortSignal,
 ): AsyncGenerator<string, void> {
+  const { ended, pass, serviceMethod } = options;
   try {
     for (let read = first; !read?.done; read = await reader.read(HEARTBEAT_MS)) {
       const messages = read?.value ?? [];
@@ -75,11 +86,15 @@ async function* format(
       pass.release(text.length);
     }
     if (stopped.aborted) throw createEndedError();
-    if (isFinite) yield 'event: end\ndata: null\n\n';
+    if (serviceMethod) yield 'event: end\ndata: null\n\n';
   } catch (thrown) {
     const error = stopped.aborted ? createEndedError() : DecoraftError.from(thrown);
-    if (!ended.aborted) yield `event: problem\ndata: ${formatProblem(error)}\n\n`;
+    if (!ended.aborted) yield `event: problem\ndata: ${formatProblem(toStartedError(error, options))}\n\n`;
   }
+}
+
+function toStartedError(error: DecoraftError, { serviceMethod }: StreamOptions): DecoraftError {
+  return serviceMethod ? withoutRetryAdvice(error, serviceMethod) : error;
 }
 
 function formatMessage(message: Message): string {

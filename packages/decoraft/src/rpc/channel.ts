@@ -168,6 +168,20 @@ export interface Channel {
    * @internal
    */
   readonly hasPulses?: boolean;
+  /**
+   * Call this with a request that cannot be repeated. If no message follows within a second, the channel sends a
+   * ping, which a healthy server answers however slow its methods are. See {@link isUnresponsive}.
+   *
+   * @internal
+   */
+  expectResponse(): void;
+  /**
+   * Whether the channel {@link isSilent}, or a ping has had no response for a second. Fails no request, and ends with
+   * the next message.
+   *
+   * @internal
+   */
+  readonly isUnresponsive: boolean;
   /** Sends a ping. */
   probe(): Probe;
   /** Resolves with the reason when the connection has ended. Never rejects. */

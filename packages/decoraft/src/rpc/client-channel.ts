@@ -101,6 +101,11 @@ export class ClientChannel implements Channel, ChannelLoad {
   #receivedMs: number;
   #messageCount = 0;
   #isSilent = false;
+  /** Monotonic time of the first ping since the last message. */
+  #pingedMs: number | undefined;
+  /** Whether {@link expectResponse} was called since the last message. */
+  #expectsResponse = false;
+  #responseTimer: Timer | undefined;
   #streamCount = 0;
   readonly #backpressure: WriteBackpressure;
   /** Whether the server accepts no new requests. */
@@ -133,7 +138,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       clock,
       intervalMs: limits.keepAliveIntervalMs,
       timeoutMs: limits.keepAliveTimeoutMs,
-      ping: () => writeBare(this.#batcher, 'ping'),
+      ping: () => this.#ping(),
       onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
     });
     if (hello.hasPulses) {
@@ -162,6 +167,11 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   get isSilent(): boolean {
     return this.#isSilent;
+  }
+
+  get isUnresponsive(): boolean {
+    if (this.#isSilent) return true;
+    return this.#pingedMs !== undefined && this.#clock.monotonicMs() - this.#pingedMs >= MIN_SILENCE_MS;
   }
 
   get hasPulses(): boolean {
@@ -261,6 +271,15 @@ export class ClientChannel implements Channel, ChannelLoad {
     await this.#offered?.answered.promise;
   }
 
+  expectResponse(): void {
+    if (this.#end) return;
+    this.#expectsResponse = true;
+    this.#responseTimer ??= this.#clock.after(MIN_SILENCE_MS, () => {
+      this.#responseTimer = undefined;
+      if (this.#expectsResponse) this.#ping();
+    });
+  }
+
   probe(): Probe {
     const messageCount = this.#messageCount;
     writeBare(this.#batcher, 'ping');
@@ -291,6 +310,8 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#receivedMs = this.#clock.monotonicMs();
     this.#messageCount += 1;
     this.#isSilent = false;
+    this.#pingedMs = undefined;
+    this.#expectsResponse = false;
     const handle = (frame: Frame): boolean => {
       this.#handle(frame);
       return !this.#end;
@@ -513,6 +534,11 @@ export class ClientChannel implements Channel, ChannelLoad {
     return new DecoraftError('DeadlineExceeded', 'no result before the deadline', options);
   }
 
+  #ping(): void {
+    this.#pingedMs ??= this.#clock.monotonicMs();
+    writeBare(this.#batcher, 'ping');
+  }
+
   /** The ping ends the silence as soon as the connection works. */
   #becomeSilent(): void {
     if (!this.#isSilent) writeBare(this.#batcher, 'ping');
@@ -553,6 +579,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#deadlines.stop();
     this.#keepAlive.stop();
     this.#pulses?.stop();
+    this.#responseTimer?.cancel();
     this.#renewal?.cancel();
     this.#endOffer();
     for (const request of this.#requests.takeAll()) {

@@ -67,6 +67,8 @@ export {
   methodId,
   type OneWayMethod,
   type Service,
+  isBuiltInService,
+  Refusal,
   serviceId,
   toUrgentService,
   type StreamMethod,

@@ -2,6 +2,7 @@ import {
   type Access,
   type CheckAccess,
   DecoraftError,
+  getErrorMessageWithoutCode,
   type InputLimit,
   type Principal,
   stableHash,
@@ -155,6 +156,17 @@ export interface Service {
 /** Returns a service whose calls pass all waiting work on a busy server. Its handlers must be cheap. */
 export function toUrgentService({ ignoresContext, methods }: Service): Service {
   return { ignoresContext, methods: methods.map((method) => ({ ...method, scheduling: 'none' })) };
+}
+
+/**
+ * An error of a handler or an interceptor for a call that has certainly had no effect. The caller receives it with
+ * `mayHaveHappened: false`, and may repeat the call. Every other error of a handler may have had an effect.
+ */
+export class Refusal extends DecoraftError {
+  static of(error: DecoraftError): Refusal {
+    const { cause, code, data } = error;
+    return new Refusal(code, getErrorMessageWithoutCode(error), { cause, data });
+  }
 }
 
 /** Whether a name is that of one of Decoraft's own services. Any of their calls may be repeated. */

@@ -19,7 +19,7 @@ import {
   type ServiceMethod,
   type ServiceTable,
 } from '../protocol/index.js';
-import { type CallContext, decodeValue, encodeValue, type Method } from '../rpc/index.js';
+import { type CallContext, decodeValue, encodeValue, type Method, Refusal } from '../rpc/index.js';
 import { getInputSchemas, getRoles } from '../state-machine/index.js';
 import type { RpcService } from './rpc-service.js';
 
@@ -35,14 +35,18 @@ function decodeArguments(procedure: Procedure, payload: Uint8Array): readonly un
   try {
     args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
   } catch (thrown) {
-    throw markFinal('invalid-arguments', thrown as DecoraftError);
+    throw markFinal('invalid-arguments', toRefusal(thrown));
   }
   const all = insertStream(method, args, undefined);
   try {
     return input ? parseInput(input.values, all, where) : all;
   } catch (thrown) {
-    throw markFinal('rejected', thrown as DecoraftError);
+    throw markFinal('rejected', toRefusal(thrown));
   }
+}
+
+function toRefusal(thrown: unknown): DecoraftError {
+  return thrown instanceof DecoraftError ? Refusal.of(thrown) : (thrown as DecoraftError);
 }
 
 /** An error that a repetition of the call cannot avoid. */

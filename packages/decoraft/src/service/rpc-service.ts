@@ -166,7 +166,8 @@ export interface RpcOptions extends RoleOptions, InputOptions {}
  * a stream: the next item is requested when the caller has room for it. At most one parameter may be an
  * `AsyncIterable`: a stream sent by the caller. An error declared with `@throws {Taken}` arrives as
  * `CommandRejected`, with its code, message and data in `data`, like an error of a machine. A `DecoraftError`
- * arrives unchanged. All other errors are logged, and the caller receives `Internal`.
+ * arrives unchanged, unless it would tell the caller to repeat the call, as `Overloaded` does: the method has run,
+ * so the caller receives `Indeterminate`. All other errors are logged, and the caller receives `Internal`.
  *
  * @example
  * ```ts

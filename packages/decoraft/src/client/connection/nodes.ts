@@ -47,6 +47,8 @@ export interface Route {
  */
 export class NodeRouter {
   onLeaderConfirmed: ((address: string) => void) | undefined;
+  /** Called once, at the first call of a service that any member may serve. It must fetch the members. */
+  onSpread: (() => void) | undefined;
   /** How long the client waits after it has lost its last connection, unless a call needs one. See `LiveOpening`. */
   returnDelayMs = 0;
   readonly #configured: readonly string[];
@@ -71,6 +73,7 @@ export class NodeRouter {
   #lastLeader: string | undefined;
   #lastError = '';
   #turn = 0;
+  #serviceTurn = 0;
   /**
    * True while all configured addresses are URLs, and none has turned out to be that of a member. The addresses
    * that the nodes report are then private: they may lead to another computer in the client's own network.
@@ -242,6 +245,47 @@ export class NodeRouter {
     const route = this.#isSilent(next) || this.#isOutOfService(next) ? undefined : this.#getConnected(next);
     if (route) this.#turn++;
     return route;
+  }
+
+  /**
+   * Returns the next connected node in rotation that responds, for a call of a service.
+   *
+   * @param among `all` includes the members that were learned from the cluster.
+   */
+  findForService(among: 'all' | 'configured'): Route | undefined {
+    if (among === 'all' && this.onSpread) {
+      const { onSpread } = this;
+      this.onSpread = undefined;
+      onSpread();
+    }
+    const addresses = among === 'all' && this.#learned.size > 0 ? this.#known : this.#configured;
+    // A node that has failed a call of the group, which a server with only services does not host.
+    let doubtful: Route | undefined;
+    for (let left = addresses.length; left > 0; left--) {
+      const address = addresses[this.#serviceTurn++ % addresses.length]!;
+      const route = this.#getConnected(address);
+      if (!route && this.#configured.includes(address) && !this.#standbys.includes(address))
+        this.#connectInBackground(address);
+      if (!route || route.channel.isUnresponsive || this.#isOutOfService(address)) continue;
+      if (!this.#isSilent(address)) return route;
+      doubtful ??= route;
+    }
+    if (doubtful) this.#serviceTurn++;
+    return doubtful;
+  }
+
+  /** Finds a node if {@link findForService} has none. A host that does not respond is the last resort. */
+  async toService(signal?: AbortSignal): Promise<Route> {
+    const route = await this.toAny(signal);
+    return route.channel.isUnresponsive ? ((await this.toOtherService([route.address])) ?? route) : route;
+  }
+
+  /** Like {@link toOther}, but a host that does not respond is the last resort. */
+  async toOtherService(refused: readonly string[]): Promise<Route | undefined> {
+    const unresponsive = this.#known.filter((address) => this.#pool.peek(address)?.isUnresponsive);
+    const route = await this.toOther([...refused, ...unresponsive]);
+    const untried = unresponsive.find((address) => !refused.includes(address));
+    return route ?? (untried === undefined ? undefined : this.#getConnected(untried));
   }
 
   /** Returns the leader if it is reachable, otherwise a node that forwards requests to it. */

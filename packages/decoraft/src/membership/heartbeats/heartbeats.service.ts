@@ -1,5 +1,6 @@
 import { DecoraftError } from '../../base/index.js';
 import type { Dialer, Service } from '../../rpc/index.js';
+import { Refusal } from '../../rpc/index.js';
 import { rpc, RpcService } from '../../service/index.js';
 import type { StateMachine } from '../../state-machine/index.js';
 import type { HeartbeatResponse, MemberIncarnation } from '../records.js';
@@ -121,14 +122,15 @@ export class Heartbeats extends RpcService {
     };
   }
 
+  /** A heartbeat that is not acknowledged has no effect on the lease, so the member may send it elsewhere. */
   #createNotLeaderError(): DecoraftError {
     const leaderAddress = this.#getLeaderAddress();
     if (leaderAddress === undefined) {
       const message = 'this node is not the leader, and no leader is known; retry later';
-      return new DecoraftError('NotLeader', message, { data: {} });
+      return new Refusal('NotLeader', message, { data: {} });
     }
     const message = `this node is not the leader; retry at ${leaderAddress}`;
-    return new DecoraftError('NotLeader', message, { data: { leaderAddress } });
+    return new Refusal('NotLeader', message, { data: { leaderAddress } });
   }
 
   #getLeaderAddress(): string | undefined {

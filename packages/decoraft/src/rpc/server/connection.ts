@@ -33,7 +33,7 @@ import { PULSE_INTERVAL_MS } from '../pulses.js';
 import { Visitor } from '../security/gate.js';
 import type { Account } from '../security/quotas.js';
 import type { Seat } from '../security/seats.js';
-import type { ConnectionInfo } from '../service.js';
+import { type ConnectionInfo, Refusal } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
 /** The large results of a backend's users may fill this part of `maxBufferedBytes`. The rest is for small ones. */
@@ -133,6 +133,7 @@ export class ResponseWriter {
 
   /** Sends an error thrown by a handler. */
   fail(requestId: number, thrown: unknown, fullName: string): void {
+    if (thrown instanceof Refusal) return this.refuse(requestId, thrown);
     const failure = toPublicError(thrown, fullName, this.logger);
     this.#scope.countError(failure.code);
     writePayload(this.#sink, 'fail', requestId, encodeError(failure, this.#maxPayloadBytes));

@@ -14,7 +14,7 @@ import {
   unreachable,
 } from '../../base/index.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
-import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
+import { type CallContext, type Method, methodId, Refusal, type Service, serviceId } from '../service.js';
 
 /** A request as interceptors see it. */
 export interface ServerRequest {
@@ -45,7 +45,8 @@ export type ServerHandler = (request: ServerRequest) => Promise<ServerResponse>;
  * Wraps the handlers of all services of a server. Called once per method with the next handler; returns the
  * handler that is called for each request. It may reject requests by throwing a coded error, respond itself,
  * change requests and responses, and measure. The first one of a list is the outermost. Coded errors are sent
- * to the caller; all others are logged and sent as `Internal`.
+ * to the caller; all others are logged and sent as `Internal`. An error of `next` means that the method has run:
+ * do not call it again, and expect the caller to receive `Indeterminate` in place of a code such as `Overloaded`.
  *
  * Interceptors see unary calls and streams of all services, after the check of the method's access. They see
  * neither one-way messages nor calls between authenticated nodes. Without a secret, nodes are callers like
@@ -379,11 +380,34 @@ function getItems({ method, payloads, service }: ServerRequest): AsyncIterable<U
   throw new TypeError(`an interceptor removed \`payloads\` from a request of ${service}.${method}`);
 }
 
+/** An error that an interceptor throws before the method has started becomes a {@link Refusal}. */
 function composeInterceptors(
   interceptors: readonly ServerInterceptor[],
   innermost: ServerHandler,
 ): ServerHandler {
-  return interceptors.reduceRight((next, interceptor) => interceptor(next), innermost);
+  const phases = new WeakMap<CallContext, 'waiting' | 'started' | 'refused'>();
+  /** False once an interceptor has replaced a context, by which the calls are recognised. */
+  let isTraceable = true;
+  const start: ServerHandler = async (request) => {
+    const phase = phases.get(request.context);
+    // An outer interceptor may have refused the call while an inner one delayed it.
+    if (phase === 'refused') throw new DecoraftError('Cancelled', 'an interceptor has refused the call');
+    if (phase) phases.set(request.context, 'started');
+    else isTraceable = false;
+    return innermost(request);
+  };
+  const handler = interceptors.reduceRight((next, interceptor) => interceptor(next), start);
+  return async (request) => {
+    phases.set(request.context, 'waiting');
+    try {
+      return await handler(request);
+    } catch (thrown) {
+      const isWaiting = isTraceable && phases.get(request.context) === 'waiting';
+      if (!isWaiting || !(thrown instanceof DecoraftError) || thrown.mayHaveHappened) throw thrown;
+      phases.set(request.context, 'refused');
+      throw Refusal.of(thrown);
+    }
+  };
 }
 
 function createWrongKindError({ method, service }: ServerRequest, response: ServerResponse): TypeError {
