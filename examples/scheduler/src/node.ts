@@ -1,6 +1,6 @@
 /** One node of the scheduler: `tsx src/node.ts ID [DATA_DIRECTORY]`. */
 import { durableStorage, Membership, RaftService, RpcServer } from 'decoraft/parts';
-import { peers, secret, STATUS_SERVICE } from './config.js';
+import { peers, STATUS_SERVICE } from './config.js';
 import { History, Jobs, Status } from './generated/operations.js';
 
 const [id = '', dataDirectory = `data/${id}`] = process.argv.slice(2);
@@ -8,7 +8,7 @@ const address = peers[id];
 if (!address) throw new Error(`unknown node '${id}'; pass one of ${Object.keys(peers).join(', ')}`);
 
 // One port serves everything below, to clients and to the other nodes.
-const server = new RpcServer({ address, secret });
+const server = new RpcServer({ address });
 
 // Both machines share one replicated log.
 const raft = new RaftService({ server, id, storage: durableStorage(dataDirectory) });
@@ -21,11 +21,6 @@ const membership = Membership.attach(server, raft);
 server.register(STATUS_SERVICE.name, new Status(raft), { id: STATUS_SERVICE.id });
 
 raft.on('roleChanged', ({ role }) => console.log(`${id} is ${role}`));
-raft.on('failed', (error) => {
-  console.error(error);
-  process.exit(1);
-});
-
 await server.listen();
 await raft.bootstrap(peers);
 
