@@ -15,22 +15,27 @@ const { jobs } = createAppClient(cluster);
 
 // The member sends heartbeats from now on. Five seconds without one take it offline.
 const member = await Member.join(cluster, { id: name, address: hostname(), groups: [WORKER_GROUP] });
-member.on('ended', ({ reason }) => {
-  console.error(`${name} is no longer a member: ${reason}`);
-  process.exit(1);
+member.on('ended', ({ error }) => {
+  // For example, another process has joined under this name.
+  if (error) throw error;
 });
 
 // An event only wakes the worker, which then reads its jobs. So one wake-up makes up for any missed events.
 const working = new Routine(runJobs);
-await jobs.onAssigned(member.id, () => working.wake());
+const subscription = await jobs.onAssigned(member.id, () => working.wake());
+subscription.onGap(() => working.wake());
 working.wake();
 
+// An observer names no leader while it is not current, so the leader also reports after each interruption.
 const observer = await Observer.open(cluster);
 const reporting = new Routine(reportWorkers);
 observer.onChange(() => reporting.wake());
 observer.onReset(() => reporting.wake());
+observer.onCurrentChanged(() => reporting.wake());
 reporting.wake();
 
+process.once('SIGINT', () => void stop());
+process.once('SIGTERM', () => void stop());
 console.log(`${name} is ready`);
 
 async function runJobs(): Promise<void> {
@@ -56,4 +61,10 @@ async function reportWorkers(): Promise<void> {
 async function countWords(text: string): Promise<number> {
   await sleep(Number(jobMs));
   return text.match(/\S+/g)?.length ?? 0;
+}
+
+/** Closing the connection takes the member offline at once, so its jobs move without a delay. */
+async function stop(): Promise<void> {
+  await cluster.drain();
+  process.exit();
 }

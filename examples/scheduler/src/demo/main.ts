@@ -69,6 +69,8 @@ async function runDemo(): Promise<void> {
   const heldId = Number(await until('ada has a job', () => /starts job (\d+)/.exec(ada.output)?.[1]));
   await ada.kill();
   console.log(`kill -9 of the worker ada, in the middle of job ${heldId}`);
+  // The old leader restarts on its disk while the job moves.
+  startNode(oldLeader.name);
   const moved = await until(`job ${heldId} is complete`, () => events.find(({ id }) => id === heldId));
   console.log(`The heartbeats of ada have stopped, and ${moved.worker} has completed job ${heldId}`);
 
@@ -86,7 +88,6 @@ async function runDemo(): Promise<void> {
     survivors.map(({ name }) => cluster.info(peers[name], { timeoutMs: TIMEOUT_MS })),
   );
   const lastIndex = Math.max(...infos.map(({ appliedIndex }) => appliedIndex));
-  startNode(oldLeader.name);
   for (const address of Object.values(peers)) {
     assert.deepEqual(await readCopy(address, lastIndex), completions, `the node at ${address} differs`);
   }

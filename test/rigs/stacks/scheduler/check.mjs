@@ -29,7 +29,7 @@ void test('jobs are completed after the leader and a worker were killed', async 
 });
 
 void test('with a secret and a release, the scheduler runs in production', async () => {
-  await Promise.all([...nodes, ...workers].map((program) => program.kill()));
+  for (const program of [...workers, ...nodes]) await program.kill();
   reader.env.DECORAFT_SECRET = (await reader.run('npx decoraft secret')).trim();
   await reader.run('npx decoraft release');
   reader.env.NODE_ENV = 'production';
