@@ -277,6 +277,9 @@ describe('a cancelled stream', () => {
       inner.onFollow = () => createStuck();
       yield* new FeedClient(backend, 'inner').follow();
     },
+    async *'a change of a connection'({ backend }) {
+      yield* backend.statusChanges();
+    },
     'an iterator that it has closed': () => createStuck(async () => ({ done: true, value: undefined })),
   };
 

@@ -29,6 +29,7 @@ import { ROLLBACKS } from './list/rollbacks.js';
 import { SECRETS } from './list/secrets.js';
 import { VERIFICATION } from './list/verification.js';
 import { SEMANTICS } from './list/semantics.js';
+import { SERVICES } from './list/services.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -77,5 +78,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...DETERMINISM,
   ...CONTAINMENT,
   ...CONNECTIONS,
+  ...SERVICES,
   ...SIMULATOR,
 ];

@@ -1,4 +1,5 @@
 import { createDeferred, type Deferred } from './async.js';
+import { waitForItem } from './stream-scope.js';
 
 export interface AsyncQueueOptions {
   /** Maximum number of unread items. */
@@ -40,7 +41,8 @@ export class AsyncQueue<Item> implements AsyncIterableIterator<Item, undefined> 
   }
 
   async next(): Promise<IteratorResult<Item, undefined>> {
-    while (this.#unread.length === 0 && !this.#end) await (this.#changed ??= createDeferred()).promise;
+    while (this.#unread.length === 0 && !this.#end)
+      await waitForItem((this.#changed ??= createDeferred()).promise);
     if (this.#unread.length > 0) return { done: false, value: this.#unread.shift() as Item };
     const error = this.#end?.error;
     this.#end = { error: undefined };
