@@ -105,7 +105,8 @@ it('the quotas of a user cover bodies, streams and tokens, and are released', as
     (await send('clerk/greet', { name: 'x'.repeat(length) }, token)).status;
   expect([await greet(2 << 20), await greet(60_000)]).toEqual([413, 429]);
   expect((await send('shop/print', { bytes: 60_000 }, greedy)).body).toMatchObject({
-    status: 429,
+    status: 504,
+    code: 'Indeterminate',
     mayHaveHappened: true,
   });
   const streams = [

@@ -227,7 +227,7 @@ describe('a deadline', () => {
     const context = await begun.promise;
     expect(context.remainingMs).toBeGreaterThan(0);
     expect(context.remainingMs).toBeLessThanOrEqual(1_500);
-    expect(await answer).toBe('DeadlineExceeded');
+    expect(await answer).toBe('Indeterminate');
     await until('the signal aborts', () => context.signal.aborted);
     expect(context.isAwaited).toBe(false);
   });
