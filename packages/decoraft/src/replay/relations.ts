@@ -1,6 +1,6 @@
 /** Reads the input of `cut.ts` from a history. */
 import { readNodeSnapshot } from '../host/index.js';
-import { PLACEMENT_NAME, PlacementTable } from '../placement/index.js';
+import { PLACEMENT_NAME, type PlacementTable } from '../placement/index.js';
 import { machineId } from '../protocol/index.js';
 import { readSnapshotHead } from '../state-machine/index.js';
 import { readSplitState, type SplitState } from '../state-machine/features/split/index.js';
@@ -64,9 +64,9 @@ export function toRelations(state?: SplitState): Relations {
   return { isReady: !state?.isImporting, lastNumber, links: numbers };
 }
 
+/** Returns the instance that holds the table. While an earlier release is active, it is of that release's class. */
 export function findTable({ replica }: Pick<Replay, 'replica'>): PlacementTable | undefined {
-  const table = replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance;
-  return table instanceof PlacementTable ? table : undefined;
+  return replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance as PlacementTable | undefined;
 }
 
 /** Reads the beginning of a snapshot, which needs no machines. */

@@ -59,6 +59,7 @@ class TestNode {
       { id: 'n2', address: 'n2:1' },
     ],
     register: () => undefined,
+    findActiveMachine: () => undefined,
     confirmLeadership: (): Promise<number> => Promise.resolve(this.raft.term),
   };
   ada: MemberRecord = ADA;

@@ -137,6 +137,13 @@ export const MEMBERS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'members: the leader reads an empty registry while an earlier release is active',
+    test: 'test/membership/earlier-release.slow.test.ts',
+    file: `${SOURCES}/server/group/raft-service.ts`,
+    find: 'machineId(name))?.active.instance;',
+    replace: 'machineId(name))?.newest.instance;',
+  },
+  {
     name: 'members: a member ends without a warning',
     test: SUCCESSION,
     title: 'prints a warning',

@@ -5,6 +5,14 @@ const SPLIT = 'packages/decoraft/src/state-machine/features/split';
 /** Splits of placed groups. They must keep the guarantees of one group: C39 to C41, C50. */
 export const SPLITS: readonly Mutation[] = [
   {
+    name: 'a restore finds no placement table while an earlier release of Decoraft is active',
+    test: 'test/semantics/semantics.test.ts',
+    title: 'starts a node that has the recorded state',
+    file: 'packages/decoraft/src/replay/relations.ts',
+    find: '?.active.instance as',
+    replace: '?.newest.instance as',
+  },
+  {
     name: 'an entity that changes during the copy is not sent again',
     test: 'test/state-machine/split/split.test.ts',
     point: 'C39',

@@ -32,6 +32,8 @@ export interface MembershipRaft {
   readonly leader: string | undefined;
   readonly members: readonly { readonly id: string; readonly address: string }[];
   register(name: string, machine: StateMachine): void;
+  /** Returns the instance that holds the state of a machine, which may be of an earlier release. */
+  findActiveMachine(name: string): StateMachine | undefined;
   /**
    * Resolves with the term once this node was the leader at some time after the call and has applied all
    * entries committed before it.

@@ -61,7 +61,6 @@ export class Membership {
   readonly #options: Required<Omit<MembershipOptions, 'relay'>>;
   readonly #server: MembershipServer;
   readonly #raft: MembershipRaft;
-  readonly #registry = new MemberRegistry();
   readonly #service: string;
   readonly #failureDetector: FailureDetector;
   readonly #closing = new AbortController();
@@ -75,7 +74,7 @@ export class Membership {
     this.#server = server;
     this.#raft = raft;
     this.#service = heartbeatServiceName(raft.group);
-    const registry = this.#registry;
+    const registry = createRegistryReader(raft);
     const report = (term: number, silent: readonly SilentMember[]): Promise<void> =>
       this.#report(term, silent);
     this.#failureDetector = new FailureDetector({ raft, registry, clock, logger, report });
@@ -89,7 +88,7 @@ export class Membership {
       },
       options.relay,
     );
-    raft.register(MEMBER_REGISTRY_NAME, registry);
+    raft.register(MEMBER_REGISTRY_NAME, new MemberRegistry());
     server.register(this.#service, toUrgentService(heartbeats));
     this.#failureDetector.start();
   }
@@ -180,4 +179,19 @@ export class Membership {
     });
     return connecting;
   }
+}
+
+/** Reads the state with the methods of this build, because the class of an earlier release may lack them. */
+function createRegistryReader(raft: MembershipRaft) {
+  const { prototype } = MemberRegistry;
+  const getActive = () => raft.findActiveMachine(MEMBER_REGISTRY_NAME) as MemberRegistry;
+  return {
+    get version() {
+      return getActive().version;
+    },
+    record: (id: string) => prototype.record.call(getActive(), id),
+    online: () => prototype.online.call(getActive()),
+    standing: (member: MemberIncarnation) => prototype.standing.call(getActive(), member),
+    deposedVersion: (id: string) => prototype.deposedVersion.call(getActive(), id),
+  };
 }

@@ -18,6 +18,7 @@ import {
   type GroupLimitOptions,
   type GroupLimits,
   type GroupMember,
+  machineId,
   type Proposal,
 } from '../../protocol/index.js';
 import { checkCompiledCode } from '../../project/index.js';
@@ -115,6 +116,16 @@ export class RaftService extends RaftEventEmitter {
   get machines(): ReadonlyMap<string, StateMachine> {
     const registered = Array.from(this.replica.machines.registered());
     return new Map(registered.map(({ instance, name }) => [name, instance]));
+  }
+
+  /**
+   * Returns the instance that holds the state of a machine. Until the group has switched to this build, that is an
+   * instance of an earlier release, and not the registered one.
+   *
+   * @internal
+   */
+  findActiveMachine(name: string): StateMachine | undefined {
+    return this.replica.machines.find(machineId(name))?.active.instance;
   }
 
   /**

@@ -20,7 +20,6 @@ const TABLE_TIMEOUT_MS = 5_000;
 
 export interface ClusterViewOptions {
   readonly main: RaftService;
-  readonly table: PlacementTable;
   readonly server: RpcServer;
   readonly ports: NodePorts;
 }
@@ -55,10 +54,10 @@ export class ClusterView {
 
   /** The same object until the table changes. */
   get table(): TableCopy {
-    const { table } = this.#options;
     const { node } = this.main.groupStatus;
-    if (!node || node.snapshots.whenRestored() || table.changeCount() === this.#changeCount)
-      return this.#copy;
+    if (!node || node.snapshots.whenRestored()) return this.#copy;
+    const table = this.main.findActiveMachine(PLACEMENT_NAME) as PlacementTable;
+    if (table.changeCount() === this.#changeCount) return this.#copy;
     const { draining, groups } = table.view();
     this.#changeCount = table.changeCount();
     const unfinishedSplits = groups.flatMap(({ name, split }) =>

@@ -90,8 +90,7 @@ export class NodePlacement implements PlacementHost {
     const { replicas: store } = ports;
     if (!store)
       throw new DecoraftError('InvalidArgument', 'the options groups and placement need the port replicas');
-    const table = new PlacementTable();
-    const view = new ClusterView({ main, table, server, ports });
+    const view = new ClusterView({ main, server, ports });
     this.#options = options;
     this.#replicaCount = replicas;
     this.#declarations = declarations;
@@ -100,7 +99,7 @@ export class NodePlacement implements PlacementHost {
     this.#mover = new Mover(view);
     this.#coordinator = new Coordinator({ view, declarations, replicas, replaceAfterMs });
     main.groupStatus.isDeclared = (group) => declarations.covers(group);
-    main.register(PLACEMENT_NAME, table);
+    main.register(PLACEMENT_NAME, new PlacementTable());
     server.register(PLACEMENT_NAME, new PlacementService(this));
   }
 
