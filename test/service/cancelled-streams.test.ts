@@ -1,13 +1,15 @@
 /** Subscriptions and live queries end with the stream of a service that has opened them. */
 import { Locks } from '@decoraft/collections';
 import { Lock } from '@decoraft/collections/client';
-import type { CallOptions, Cluster } from 'decoraft/client';
+import { type CallOptions, type Cluster, createLiveList } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { Observer } from 'decoraft/membership';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { createRequest, EventReader, STREAM } from '../http/support.js';
+import { TrackerClient } from '../state-machine/pages/generated/tracker.client.js';
+import { createMachines } from '../state-machine/pages/support.js';
 import { scaled } from '../support/seeds.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { FeedClient } from './generated/feed.client.js';
@@ -18,7 +20,10 @@ const passOn: ServerInterceptor = (next) => next;
 
 /** One node. Its services use the connection `backend`, and the user Ada calls them. */
 async function start(calls = QUOTA) {
-  const cluster = new VirtualCluster({}, { machines: () => ({ locks: new Locks() }) });
+  const cluster = new VirtualCluster(
+    { snapshotTailEntries: 0 },
+    { machines: () => ({ ...createMachines(), locks: new Locks() }) },
+  );
   onTestFinished(() => cluster.close());
   const feed = new Feed();
   const lean = new LeanFeed();
@@ -77,7 +82,7 @@ type Rig = Awaited<ReturnType<typeof start>>;
 /** Resolves with the error of the loop, if any. */
 async function drain(items: AsyncIterable<unknown>): Promise<unknown> {
   try {
-    for await (const _item of items);
+    for await (const _ of items);
     return undefined;
   } catch (thrown) {
     return thrown;
@@ -107,6 +112,11 @@ const OPENERS: Record<string, (rig: Rig) => AsyncIterable<unknown>> = {
   },
   async *'a subscriber of a live query'({ counter }) {
     counter.live.current().subscribe(() => {});
+    yield* counter.onChanged();
+  },
+  async *'a live list'({ backend, counter }) {
+    const { list } = TrackerClient.entities(backend, 'trackers').get('team');
+    createLiveList(list, { source: 'rows', by: 'newest' }, { limit: 2 }).subscribe(() => {});
     yield* counter.onChanged();
   },
   async *'an observer'({ backend, counter }) {
@@ -332,7 +342,7 @@ describe('a cancelled stream', () => {
   it('counts again when an event makes it work', async () => {
     const { cancelMany, cluster, counter, feed, ping } = await start();
     feed.onFollow = async function* () {
-      for await (const _value of counter.with({ signal }).onChanged()) yield await forever();
+      for await (const _ of counter.with({ signal }).onChanged()) yield await forever();
     };
     await cancelMany(QUOTA);
     expect(await ping()).toBe('pong');

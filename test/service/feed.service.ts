@@ -22,7 +22,7 @@ export class Feed extends RpcService {
   @rpc async upload(values: AsyncIterable<number>): Promise<void> {
     this.runCount += 1;
     await this.onRun();
-    for await (const _value of values);
+    for await (const _ of values);
   }
 
   @rpc ping(): string {

@@ -105,6 +105,15 @@ describe('a method that has run fails with Indeterminate', () => {
   });
 });
 
+it('a bug in a method does not tell an end user to try again', async () => {
+  const { catchError, client, feed } = await start();
+  feed.onRun = () => Promise.reject(new TypeError('a bug'));
+  expect(await catchError(client.run())).toMatchObject({
+    code: 'Internal',
+    plainMessage: expect.stringContaining('check its result'),
+  });
+});
+
 describe('an error of an interceptor', () => {
   const refuse: ServerInterceptor = () => () => Promise.reject(createOverloaded());
   const failAfter: ServerInterceptor = (next) => (request) =>
@@ -128,7 +137,10 @@ describe('an error of an interceptor', () => {
 
   it('keeps a method from starting that another interceptor has delayed', async () => {
     const resume = createDeferred<void>();
-    const delay: ServerInterceptor = (next) => (request) => resume.promise.then(() => next(request));
+    const delay: ServerInterceptor = (next) => async (request) => {
+      await resume.promise;
+      return next(request);
+    };
     const timeOut: ServerInterceptor = (next) => (request) =>
       Promise.race([next(request), Promise.reject(createOverloaded())]);
     const { catchError, client, cluster, feed } = await start([timeOut, delay]);

@@ -98,5 +98,5 @@ it('a call does not move on if its method passes on the refusal of another call'
   for (const feed of Object.values(feeds))
     feed.onRun = () => Promise.reject(new DecoraftError('Unimplemented', 'inner'));
   await expect(cluster.during(client.run())).rejects.toMatchObject({ mayHaveHappened: true });
-  expect(countRuns().toSorted()).toEqual([0, 0, 1]);
+  expect(countRuns().toSorted((left, right) => left - right)).toEqual([0, 0, 1]);
 });

@@ -44,7 +44,7 @@ export function unwrapRejection(thrown: unknown): unknown {
 
 /**
  * A signal that never aborts. Without a signal, a subscription ends with the stream of a service that has opened
- * it. Those that several callers share, or that belong to a call, must not.
+ * it. A subscription that several callers share, or that belongs to a call, must not.
  */
 export const OUTLIVE_STREAM: AbortSignal = new AbortController().signal;
 

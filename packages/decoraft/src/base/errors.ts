@@ -135,6 +135,8 @@ export class DecoraftError extends Error {
     // The application has written the messages of its schemas, and of the errors that it passes to `from`.
     if (this.issues || (code === 'Internal' && message === getErrorMessage(cause))) return message;
     if (hasCode(this, 'InvalidArgument', 'NotFound', 'AlreadyExists')) return withoutAdvice(message);
+    // A method that has failed with a bug may have had its effect, so its user must not simply try again.
+    if (code === 'Internal' && this.mayHaveHappened) return PLAIN_MESSAGES['may have happened'];
     return code === 'PermissionDenied' ? 'you are not allowed to do this' : PLAIN_MESSAGES[this.nextStep];
   }
 

@@ -202,4 +202,20 @@ export const SERVICES: readonly Mutation[] = [
     find: '      this.#keepsStandbys = true;\n',
     replace: '',
   },
+  {
+    name: 'services: a live list outlives its stream',
+    test: 'test/service/cancelled-streams.test.ts',
+    title: 'a live list',
+    file: 'packages/decoraft/src/client/reads/live-list.ts',
+    find: 'this.#getQuery(this.#request).findOwner()',
+    replace: 'undefined',
+  },
+  {
+    name: 'services: a bug tells an end user to try again',
+    test: 'test/service/repeats.test.ts',
+    title: 'a bug in a method',
+    file: 'packages/decoraft/src/base/errors.ts',
+    find: "code === 'Internal' && this.mayHaveHappened",
+    replace: 'false',
+  },
 ];
