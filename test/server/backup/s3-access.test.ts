@@ -1,8 +1,13 @@
 import { openObjectStore } from 'decoraft/internal/storage';
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+
+const PROVIDERS = '@aws-sdk/credential-provider-node';
 
 afterEach(() => void vi.unstubAllEnvs().unstubAllGlobals());
 
@@ -33,6 +38,28 @@ it('signs with the credentials of a role, and renews them only when they expire'
   for (const key of 'abc') await store.delete(key);
   expect(requests.map(({ headers }) => headers.get('x-amz-security-token'))).toEqual(['t1', 't2', 't2']);
 });
+
+it(
+  "installs AWS's providers only on request, and names the command if they are missing",
+  { tags: 'slow' },
+  () => {
+    const manifest = new URL('../../../packages/decoraft/package.json', import.meta.url);
+    const { dependencies, optionalDependencies, peerDependenciesMeta } = JSON.parse(
+      readFileSync(manifest, 'utf8'),
+    );
+    expect({ ...dependencies, ...optionalDependencies }).not.toHaveProperty([PROVIDERS]);
+    expect(peerDependenciesMeta[PROVIDERS]).toEqual({ optional: true });
+
+    const program = `const { openObjectStore } = await import('decoraft/internal/storage');
+    process.chdir(${JSON.stringify(tmpdir())});
+    openObjectStore('s3://shop');`;
+    const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
+      encoding: 'utf8',
+      env: {},
+    });
+    expect(stderr).toContain(`run \`npm install ${PROVIDERS}\` to use a role or a profile`);
+  },
+);
 
 it.for([
   ['shop', {}, 'https://shop.s3.us-east-1.amazonaws.com/a/b'],

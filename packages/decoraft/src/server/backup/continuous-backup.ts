@@ -22,7 +22,8 @@ import type { NodeLog, ObjectStore } from '../../storage/index.js';
 export interface BackupOptions {
   /**
    * `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, or a store of your own. S3 uses `AWS_REGION`,
-   * `AWS_ENDPOINT_URL` and the credentials of AWS's own tools: keys, a profile or a role. Default:
+   * `AWS_ENDPOINT_URL` and the credentials of AWS's own tools: keys, a profile or a role. The last two need
+   * the package `@aws-sdk/credential-provider-node`. Default:
    * `DECORAFT_BACKUP`.
    */
   readonly to?: string | ObjectStore;
