@@ -37,6 +37,17 @@ session.post('Debugger.enable', () => require('node:worker_threads').parentPort.
 const STORIES = {
   records: () => sandbox.records,
   recorded: runUntilRecorded,
+  exiting() {
+    // Long enough for the watchdog to connect to the inspector.
+    const endMs = performance.now() + 200;
+    run(
+      () => {
+        while (performance.now() < endMs);
+      },
+      { limitMs: 60_000 },
+    );
+    process.exit(3);
+  },
   paused() {
     spawn('sh', ['-c', `while sleep 0.5 && kill -CONT ${process.pid}; do :; done`], {
       stdio: 'ignore',

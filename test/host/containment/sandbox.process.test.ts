@@ -37,6 +37,14 @@ it('a long garbage collection does not fail a call', async () => {
   });
 });
 
+it('a process that exits after a slow call does not mention a debugger', () => {
+  // The watchdog may disconnect in time by chance.
+  for (let round = 0; round < 4; round++) {
+    const exit = spawnSync(process.execPath, [STORIES, 'exiting', directory], { encoding: 'utf8' });
+    expect(exit).toMatchObject({ status: 3, stderr: '' });
+  }
+});
+
 it('the time for loading a release does not count', async () => {
   expect((await tell('loading')).result).toEqual({ kind: 'returned', value: 'loaded' });
 });

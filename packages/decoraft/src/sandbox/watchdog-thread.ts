@@ -30,6 +30,8 @@ export interface SharedState {
   readonly deadlineMs: Float64Array;
   /** 1 while the watchdog waits for a notification on {@link call}, because there were no calls. */
   readonly isAsleep: Int32Array;
+  /** 1 while the watchdog is connected to the inspector: during a slow call, and up to one tick longer. */
+  readonly isConnected: Int32Array;
   /** The descriptor of the file that has the record of the running call, or 0. */
   readonly file: Int32Array;
   /** The entry of the call; 0 for a call outside of the log. */
@@ -159,6 +161,7 @@ export function runWatchdog({
       this.whileRunning(call, () => this.record(this.createFault('crash')));
       const rssBytes = this.readRssBytes();
       const growthBytes = Math.min(heapLimitBytes, process.availableMemory() / 2);
+      Atomics.store(shared.isConnected, 0, 1);
       const measurement: Measurement = {
         call,
         session: this.connect(),
@@ -186,6 +189,8 @@ export function runWatchdog({
         await timers.setTimeout(TICK_MS);
       }
       measurement.session?.disconnect();
+      Atomics.store(shared.isConnected, 0, 0);
+      Atomics.notify(shared.isConnected, 0);
       if (unsharedFile !== undefined) fs.closeSync(unsharedFile);
       unsharedFile = undefined;
     },

@@ -8,6 +8,8 @@ import { runWatchdog, type SharedState, type WatchdogData, type WatchedGroup } f
 /** The part of V8's heap limit that only holds new objects. */
 const YOUNG_GENERATION_BYTES = 48 * 2 ** 20;
 const MAX_TEXT_LENGTH = 20_000;
+/** The longest delay of an exit. The watchdog usually disconnects within 10 ms. */
+const DISCONNECT_TIMEOUT_MS = 500;
 /** On Deno, a file descriptor is valid only in the thread that has opened it. */
 const SHARES_DESCRIPTORS = process.versions['deno'] === undefined;
 
@@ -40,6 +42,7 @@ export class Watchdog {
     };
     try {
       startThread(this.#shared).on('error', onError).unref();
+      process.once('exit', () => this.#waitForDisconnect());
     } catch (thrown) {
       onError(thrown);
     }
@@ -120,6 +123,14 @@ export class Watchdog {
     };
   }
 
+  /** If a process exits with an open session of the inspector, Node.js prints "Waiting for the debugger to disconnect". */
+  #waitForDisconnect(): void {
+    const { isConnected } = this.#shared;
+    Atomics.wait(isConnected, 0, 1, DISCONNECT_TIMEOUT_MS);
+    // The end of the session reaches this thread as an interrupt, which a short wait lets it handle.
+    Atomics.wait(isConnected, 0, 0, 1);
+  }
+
   #openRecord(): number {
     const { path } = JSON.parse(this.#group) as WatchedGroup;
     return openSync(path!, 'a');
@@ -161,6 +172,7 @@ function createSharedState(): SharedState {
     inUserCode: createInteger(),
     deadlineMs: createNumber(),
     isAsleep: createInteger(),
+    isConnected: createInteger(),
     file: createInteger(),
     index: createNumber(),
     step: createNumber(),

@@ -6,6 +6,14 @@ const test = 'test/host/containment/scenarios.test.ts';
 
 export const CONTAINMENT: readonly Mutation[] = [
   {
+    name: 'a process exits while the watchdog is connected to its inspector',
+    file: 'packages/decoraft/src/sandbox/watchdog.ts',
+    find: "process.once('exit', ",
+    replace: "process.once('SIGPIPE', ",
+    test: 'test/host/containment/sandbox.process.test.ts',
+    title: 'does not mention a debugger',
+  },
+  {
     name: 'the new leader decides alone',
     file: `${HOST}/containment/inquiries.ts`,
     find: 'earlierTerms: this.#listEarlierTerms(position),',
