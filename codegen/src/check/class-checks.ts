@@ -21,6 +21,7 @@ import {
   checkSchedules,
   hasReadableTypes,
   isAsync,
+  replacesMachineMember,
 } from './member-checks.js';
 import { checkMisuses } from './misuse-checks.js';
 import { checkNames } from './name-checks.js';
@@ -48,7 +49,10 @@ export function checkClasses(
     ...classes.flatMap(checkNames),
     ...checkWorkflows(classes),
   ];
-  return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];
+  // Each `ref` to such a class has an unresolved type, until the operation is renamed.
+  const hasBrokenMachine = classes.some(replacesMachineMember);
+  const causes = findings.filter(({ code }) => !hasBrokenMachine || code !== 'type-unresolved');
+  return [...applyAllowances(causes, classes), ...checkFileNames(classes, getDirectory)];
 }
 
 function checkClass(model: ClassModel): readonly Finding[] {

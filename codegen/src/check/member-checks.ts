@@ -80,6 +80,7 @@ function getMachineReason(name: string): string | undefined {
   if (name === 'migrate') return 'it is a hook for migrations';
   if (name === 'beforeErasure') return 'it is a hook for erasures';
   if (name === 'sessionEnded') return 'it is a hook for ended sessions';
+  if (name === 'cancel') return 'every machine cancels its timers with `this.cancel(timer)`';
   if (MACHINE_MEMBERS.has(name)) return 'every machine has a member with this name';
   return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;
 }
@@ -89,6 +90,15 @@ function getServiceReason(name: string): string | undefined {
   if (name === 'then') return '`await` would treat the client as a promise';
   if (SERVICE_MEMBERS.has(name)) return 'every service has a member with this name';
   return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;
+}
+
+/** Whether an operation replaces a member of `StateMachine`. The compiler then no longer takes the class for a machine. */
+export function replacesMachineMember(model: ClassModel): boolean {
+  return (
+    model.kind === 'machine' &&
+    !isWorkflowModel(model) &&
+    model.members.some(({ name }) => MACHINE_MEMBERS.has(name))
+  );
 }
 
 type MemberProblem = Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position };
@@ -278,7 +288,7 @@ function checkName(kind: ClassModel['kind'], { name }: MemberModel): readonly Me
     {
       code: 'member-reserved-name',
       message: `cannot have the name ${name}: ${why}`,
-      remedy: 'Rename it.',
+      remedy: name === 'cancel' ? 'Rename it, for example to `cancelOrder`.' : 'Rename it.',
     },
   ];
 }
