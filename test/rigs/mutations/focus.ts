@@ -67,6 +67,7 @@ export const FOCUS = {
   chains: 'splits maxSplits=1 messages longRouteShare=0.5 thinkMs=1000 durationMs=2000',
   subscribers: 'splits maxSplits=1 events named-subscriptions durationMs=3000',
   busy: 'messages timers named-subscriptions limits limits.pendingEvents=30 batchMs=200 nodes=3',
+  viewers: 'live-queries kill=4 broken-connection=4 nodes=3 durationMs=3000',
   crowded: 'quotas nodes=1',
   // Leaders fail right after calls that finish on some nodes, and have faults on others.
   verdicts: 'containment heavyShare=0.8 outageShare=0.5 nodes=3 clients=2 thinkMs=150',

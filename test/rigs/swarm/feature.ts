@@ -92,6 +92,19 @@ export function check(holds: boolean, fact: string, finding: string): asserts ho
   if (!holds) throw createViolation(fact, finding);
 }
 
+/** Subscribes to a live query, and checks that it never fails for a reason that would pass by itself. */
+export function follow<Value>(
+  query: LiveQuery<Value>,
+  fail: Run['fail'],
+  listener: Parameters<LiveQuery<Value>['subscribe']>[0],
+): () => void {
+  return query.subscribe((snapshot) => {
+    if (snapshot.error?.nextStep === 'try later')
+      fail(createViolation('live-queries-wait', `a live query has failed with ${snapshot.error.message}`));
+    listener(snapshot);
+  });
+}
+
 export const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
 
 /** The running replicas of all groups. */

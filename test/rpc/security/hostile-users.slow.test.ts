@@ -388,8 +388,12 @@ describe('one user cannot take', () => {
       onTestFinished(live.subscribe(() => undefined));
       return () => JSON.stringify([live.getSnapshot().status, String(live.getSnapshot().error)]);
     };
-    await expect.poll(await watch('mallory', 1), POLL).toMatch(/failed.*quota of 100 liveQueries/);
-    await expect.poll(await watch('ada', 200_000), POLL).toMatch(/failed.*quota of 100000 keptBytes/);
+    await expect
+      .poll(await watch('mallory', 1), POLL)
+      .toMatch(/failed.*ResourceExhausted.*quota of 100 liveQueries/);
+    await expect
+      .poll(await watch('ada', 200_000), POLL)
+      .toMatch(/failed.*ResourceExhausted.*quota of 100000 keptBytes/);
     await expect.poll(await watch('ada', 1), POLL).toContain('"live"');
   });
 

@@ -5,6 +5,7 @@ import {
   getDetail,
   getErrorMessageWithoutCode,
   getHttpStatus,
+  isOutOfService,
 } from '../base/index.js';
 import { toJson } from '../protocol/index.js';
 import type { ApiResponse } from '../rpc/server/index.js';
@@ -22,7 +23,9 @@ export class HttpError extends DecoraftError {
 }
 
 function getStatus(error: DecoraftError): number {
-  return error instanceof HttpError ? error.status : getHttpStatus(error);
+  if (error instanceof HttpError) return error.status;
+  // This node has failed or was removed. The status makes callers and proxies try another one.
+  return isOutOfService(error) ? 503 : getHttpStatus(error);
 }
 
 export function formatProblem(error: DecoraftError): string {

@@ -153,9 +153,14 @@ export class GroupRows {
     if (this.#store.failure) throw this.#store.failure;
   }
 
+  /** False after any read has failed. */
+  get isReadable(): boolean {
+    return !this.#store.failure && !this.#store.wasUsedAfterClose;
+  }
+
   /** Throws an error for clients if any read has failed, whose error the user's code may have caught. */
   assertReadable(): void {
-    if (this.#store.failure || this.#store.wasUsedAfterClose) this.#store.use(() => undefined);
+    if (!this.isReadable) this.#store.use(() => undefined);
   }
 
   close(): void {

@@ -1,5 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
+const BAD_DISK = 'test/host/reads/bad-disk.test.ts';
+
 /** Reads and leases: C35 to C38. */
 export const READS: readonly Mutation[] = [
   {
@@ -243,5 +245,54 @@ export const READS: readonly Mutation[] = [
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'if (!received) store.markStale();',
     replace: 'void store;',
+  },
+  {
+    name: 'own failure: an unreadable disk is the result of a query',
+    test: BAD_DISK,
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: '    this.rows.assertReadable();\n',
+    replace: '',
+  },
+  {
+    name: 'own failure: an unreadable disk rejects a command',
+    test: BAD_DISK,
+    file: 'packages/decoraft/src/host/services/command-checks.ts',
+    find: '          node.replica.rows.assertReadable();\n',
+    replace: '',
+  },
+  {
+    name: 'own failure: an unreadable disk ends a subscription',
+    test: BAD_DISK,
+    file: 'packages/decoraft/src/host/node/event-delivery.ts',
+    find: 'if (!this.#rows.isReadable) return',
+    replace: 'if (!this.#rows) return',
+  },
+  {
+    name: 'own failure: HTTP does not send its caller to another node',
+    test: BAD_DISK,
+    file: 'packages/decoraft/src/http/problems.ts',
+    find: 'isOutOfService(error) ? 503',
+    replace: 'isOutOfService(error) ? 500',
+  },
+  {
+    name: 'own failure: a live query fails on a node that others have filled',
+    test: 'test/host/reads/full-node.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    find: ".nextStep === 'try later'",
+    replace: ".nextStep === 'start over'",
+  },
+  {
+    name: 'own failure: a live query above its quota waits in silence',
+    test: 'test/host/reads/full-node.test.ts',
+    file: 'packages/decoraft/src/host/services/live-stream.ts',
+    find: 'isOwnQuota ? toQuotaOutcome',
+    replace: '!isOwnQuota ? toQuotaOutcome',
+  },
+  {
+    name: 'own failure: a live query fails with its connection',
+    focus: 'viewers',
+    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    find: '      isTransient(failure) || isOutOfService(failure)',
+    replace: "      (isTransient(failure) && !hasCode(failure, 'Unavailable')) || isOutOfService(failure)",
   },
 ];

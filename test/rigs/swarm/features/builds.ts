@@ -3,7 +3,7 @@ import { isBlocked } from 'decoraft/internal/protocol';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
-import { call, check, type Feature, listReplicas } from '../feature.js';
+import { call, check, type Feature, follow, listReplicas } from '../feature.js';
 import { SHELF_RELEASES, ShelfClient, type ShelfEntry } from '../shelves.js';
 import { switchRelease } from './rollbacks.js';
 
@@ -51,7 +51,7 @@ export const builds: Feature = {
         const changes = new Map(Array.from('abcdef', (letter) => [`${name}/${letter}`, 0]));
         const keys = [...changes.keys()];
         const blocking = new Set<string>();
-        live.subscribe(({ value }) => {
+        follow(live, fail, ({ value }) => {
           try {
             if (value) checkPage(value);
           } catch (thrown) {

@@ -3,7 +3,7 @@ import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Ranked, ScoreClient } from '../../../state-machine/indexes/scores.js';
 import { listEntities, readAll } from '../../../state-machine/indexes/support.js';
-import { check, createViolation, type Feature } from '../feature.js';
+import { check, createViolation, type Feature, follow } from '../feature.js';
 
 const ALL = { limit: 1_000 };
 const FACT = 'indexes-match-entities';
@@ -25,7 +25,7 @@ export const indexes: Feature = {
         const live = scores.live.ranking(ALL);
         /** Lacks an entity after a call with an unknown outcome, which may still happen. */
         const totals = new Map(Array.from('abcdef', (letter) => [`${name}/${letter}`, 0]));
-        live.subscribe(({ value }) => {
+        follow(live, fail, ({ value }) => {
           if (value && new Set(listEntities(value)).size < value.items.length)
             fail(createViolation(FACT, `a live page repeats an entity: ${describe(value).join()}`));
         });

@@ -3,7 +3,7 @@ import { planRollback } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
-import { call, check, createViolation, type Feature, listReplicas, sum } from '../feature.js';
+import { call, check, createViolation, type Feature, follow, listReplicas, sum } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { THRIFT_RELEASES, SAVERS } from '../links/saver.js';
 
@@ -46,7 +46,7 @@ export const linkedRollbacks: Feature = {
       machines: createBuild(1),
       use({ client, random }) {
         const live = call(client, 'savers', choose(random, SAVERS)).watch<number[]>('balances');
-        live.subscribe(({ value }) => {
+        follow(live, fail, ({ value }) => {
           if (value && sum(value) !== 0)
             fail(createViolation('totals-never-move', `a live query shows the savings ${value.join()}`));
         });

@@ -13,6 +13,7 @@ import {
   check,
   createViolation,
   type Feature,
+  follow,
   listReplicas,
   type Run,
   type User,
@@ -151,7 +152,7 @@ function createUser({ client, random, spawn }: WorkloadContext, scenario: Scenar
           .get(view.key!)
           .watch(view.method, ...view.args);
         queries.set(view, query);
-        return query.subscribe(({ value }) => value && oracle.checkDelivered(viewer, view, value));
+        return follow(query, run.fail, ({ value }) => value && oracle.checkDelivered(viewer, view, value));
       });
     if (random() < 0.5) {
       const browser = spawn(watchAll, { token: JSON.stringify(viewer), sessionTimeoutMs: 5_000 });

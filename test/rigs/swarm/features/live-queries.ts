@@ -1,6 +1,6 @@
 import type { LiveQuery } from 'decoraft/client';
 import { choose } from 'decoraft/internal/testing';
-import { check, createViolation, type Feature } from '../feature.js';
+import { check, createViolation, type Feature, follow } from '../feature.js';
 import { KEYS } from '../wallets/wallet.js';
 
 /** Live queries never go back, and reach the final state. */
@@ -16,7 +16,7 @@ export const liveQueries: Feature = {
           if (queries.has(key)) return;
           const query = books.getWallet(client, key).live.count();
           let last = 0;
-          query.subscribe(({ value = last }) => {
+          follow(query, fail, ({ value = last }) => {
             if (value < last)
               fail(
                 createViolation('fresh-reads', `the live query of ${key} returned ${value} after ${last}`),

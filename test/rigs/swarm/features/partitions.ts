@@ -1,7 +1,7 @@
 import { hasCode } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { call, check, type Feature, sum } from '../feature.js';
+import { call, check, type Feature, follow, sum } from '../feature.js';
 import { Drawer, type DrawerView } from '../links/drawer.js';
 
 const TENANTS = ['t0', 't1', 't2', 't3', 't4'];
@@ -21,7 +21,7 @@ export const partitions: Feature = {
         const rowCounts = new Map<number, number>();
         const watched = choose(random, TENANTS);
         const live = call(client, 'drawers', `${watched}/0`).watch<DrawerView[]>('readAll');
-        live.subscribe(({ value = [] }) => {
+        follow(live, fail, ({ value = [] }) => {
           try {
             checkTenant(watched, value);
           } catch (thrown) {

@@ -1,7 +1,7 @@
 import { hasCode, type Random } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { call, check, createViolation, type Feature, listReplicas, sum } from '../feature.js';
+import { call, check, createViolation, type Feature, follow, listReplicas, sum } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { createRepairStep } from '../links/linked-repairs.js';
 import { type Ending, FIRST_CENTS, Purse, PURSES, type Statement, WITNESS } from '../links/purse.js';
@@ -69,7 +69,7 @@ export const transactions: Feature = {
       machines: { purses: () => entities(Purse) },
       use({ client, random }) {
         const live = call(client, 'purses', choose(random, PURSES)).watch<number[]>('balances');
-        live.subscribe(({ value }) => {
+        follow(live, fail, ({ value }) => {
           if (value && sum(value) !== TOTAL)
             fail(createViolation('totals-never-move', `a live query shows the balances ${value.join()}`));
         });

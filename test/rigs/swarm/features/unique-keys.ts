@@ -1,7 +1,7 @@
 import { hasCode } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { call, check, type Feature } from '../feature.js';
+import { call, check, type Feature, follow } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { createRepairStep } from '../links/linked-repairs.js';
 import { type Directory, Profile, PROFILES, TAGS } from '../links/profile.js';
@@ -27,7 +27,7 @@ export const uniqueKeys: Feature = {
       machines: { profiles: () => entities(Profile) },
       use({ client, random }) {
         const live = call(client, 'profiles', choose(random, PROFILES)).watch<Directory>('directory');
-        live.subscribe(({ value }) => {
+        follow(live, fail, ({ value }) => {
           try {
             if (value) checkDirectory(value);
           } catch (thrown) {

@@ -325,8 +325,9 @@ export class LiveStream {
       const moved = this.#router.follow(thrown, watch.call);
       if (moved) watch.call = moved;
       if (moved ?? watch.args.adapt(thrown)) this.#request(watch);
-      // The node sends the result when it has one.
-      else if (isNotReady(thrown)) watch.store.markStale();
+      // The node sends the result when it has one. If it has refused the query, `#probeQuota` repeats it.
+      else if (isNotReady(thrown) || DecoraftError.from(thrown).nextStep === 'try later')
+        watch.store.markStale();
       else fail(watch.store, addOperationNames(thrown, watch.call));
     }
   }

@@ -341,6 +341,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
   readonly #named: Replica['named'];
+  readonly #rows: Replica['rows'];
   readonly #port: StreamPort;
   readonly #subscriber: Subscriber | undefined;
   readonly #refused = new WeakSet<Subscription>();
@@ -355,7 +356,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
 
   constructor(
     { positions, session }: SessionPositions,
-    { named, subscriptions }: Replica,
+    { named, rows, subscriptions }: Replica,
     port: StreamPort,
     subscriber?: Subscriber,
   ) {
@@ -363,6 +364,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     this.session = session;
     this.#subscriptions = subscriptions;
     this.#named = named;
+    this.#rows = rows;
     this.#port = port;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
     for (const { position, subscription: id } of positions) {
@@ -457,10 +459,16 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
       this.#subscriber.authorize(key, admitted);
       return true;
     } catch (thrown) {
-      this.#refused.add(subscription);
-      this.notifyEnded(subscription.id, DecoraftError.from(thrown));
+      this.#refuse(subscription, DecoraftError.from(thrown));
       return false;
     }
+  }
+
+  #refuse(subscription: Subscription, error: DecoraftError): void {
+    // The rule could not read its rows, which is not a verdict. The client opens a stream on the next leader.
+    if (!this.#rows.isReadable) return this.close(error);
+    this.#refused.add(subscription);
+    this.notifyEnded(subscription.id, error);
   }
 
   #isPrompt({ promptItem }: Delivery): boolean {

@@ -8,6 +8,8 @@ import {
   createDeferred,
   DecoraftError,
   type Deferred,
+  getDetail,
+  getErrorMessageWithoutCode,
 } from '../../base/index.js';
 import {
   type Call,
@@ -55,6 +57,18 @@ function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number
   const delta = byValue.get(value) ?? createDelta(old, value);
   deltas.set(old, byValue.set(value, delta));
   return delta.length < value.length / 2 ? { kind: 'value', value: delta } : undefined;
+}
+
+/**
+ * Returns the result of a query for which its user has no quota left. It is not `Overloaded`, because a client waits
+ * after such a code, and only the user can make room.
+ */
+function toQuotaOutcome(thrown: unknown): Outcome {
+  const data = { quota: getDetail(thrown, 'quota') };
+  return toErrorOutcome(
+    CODEC,
+    new DecoraftError('ResourceExhausted', getErrorMessageWithoutCode(thrown), { data }),
+  );
 }
 
 const areEqualCalls = (one: Call, other: Call): boolean =>
@@ -120,7 +134,7 @@ export class LiveStream {
     this.#source = this.#account?.id ?? context.connection.id;
   }
 
-  /** Returns the error for a query above the user's quota. Throws if the stream has ended. */
+  /** Returns the error for a query above the user's quota or share. Throws if the stream has ended. */
   add(id: number, call: Call): Outcome | undefined {
     if (this.#error) throw this.#error;
     this.remove(id);
@@ -129,7 +143,10 @@ export class LiveStream {
       const shared = { limit: MAX_LIVE_QUERIES, used: this.#budget.weight };
       this.#account?.acquire('liveQueries', weight, { shared });
     } catch (thrown) {
-      return toErrorOutcome(CODEC, thrown);
+      const { quotas } = this.#account!;
+      const isOwnQuota = this.#account!.getHeld('liveQueries') + weight > quotas.subscriptions;
+      // Otherwise the queries of other users have filled this node. The client waits, and tries again.
+      return isOwnQuota ? toQuotaOutcome(thrown) : toErrorOutcome(CODEC, thrown);
     }
     const onChange = (): void => {
       this.#outdated.add(query);
@@ -358,7 +375,7 @@ export class LiveStream {
       query.isShared = false;
       // Otherwise the repeats of results that are never sent could fill all the time of a node.
       account.spendBytes(bytes);
-      return toErrorOutcome(CODEC, thrown);
+      return toQuotaOutcome(thrown);
     }
   }
 }

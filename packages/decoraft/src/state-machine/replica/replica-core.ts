@@ -546,12 +546,16 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return hash128(concatBytes([...view.chunksNow()]));
   }
 
-  /** Runs a query on the current state. Never throws: errors are part of the outcome. */
+  /**
+   * Runs a query on the current state. The errors of the call are part of the outcome.
+   *
+   * @throws DecoraftError `Unavailable` if this replica cannot read its rows. Another one may have a result.
+   */
   query(call: Call, checkAccess?: CheckAccess): Outcome {
     try {
       return { kind: 'value', value: this.queries.run(call, checkAccess) };
     } catch (thrown) {
-      return toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown));
+      return this.#toFailure(call, thrown);
     }
   }
 
@@ -568,8 +572,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       return this.queries.watch(call, onChange, checkAccess);
     } catch (thrown) {
       this.live.unwatch(onChange);
-      return { outcome: toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown)) };
+      return { outcome: this.#toFailure(call, thrown) };
     }
+  }
+
+  /** After a failed read, no error is a result: the user's code or an access rule may have wrapped that failure. */
+  #toFailure(call: Call, thrown: unknown): Outcome {
+    this.rows.assertReadable();
+    return toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown));
   }
 
   #assertNext(index: number): void {
