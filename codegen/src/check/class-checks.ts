@@ -41,18 +41,27 @@ export function checkClasses(
   getDirectory: (model: ClassModel) => string,
   cache: ModuleCache,
 ): readonly Finding[] {
+  const brokenNames = new Set(classes.filter(replacesMachineMember).map(({ name }) => name));
   const findings = [
-    ...classes.flatMap(checkClass),
+    ...classes.flatMap((model) => omitConsequences(checkClass(model), model, brokenNames)),
     ...checkDeferredCommands(classes),
     ...checkLibraries(classes, cache),
     ...checkMisuses(classes),
     ...classes.flatMap(checkNames),
     ...checkWorkflows(classes),
   ];
-  // Each `ref` to such a class has an unresolved type, until the operation is renamed.
-  const hasBrokenMachine = classes.some(replacesMachineMember);
-  const causes = findings.filter(({ code }) => !hasBrokenMachine || code !== 'type-unresolved');
-  return [...applyAllowances(causes, classes), ...checkFileNames(classes, getDirectory)];
+  return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];
+}
+
+/** A `ref` to a class that does not compile as a machine has no type. That class has the problem, not its caller. */
+function omitConsequences(
+  findings: readonly Finding[],
+  model: ClassModel,
+  brokenNames: ReadonlySet<string | undefined>,
+): readonly Finding[] {
+  const callsBroken =
+    model.kind === 'machine' && model.code.links.some(({ receiver }) => brokenNames.has(receiver));
+  return callsBroken ? findings.filter(({ code }) => code !== 'type-unresolved') : findings;
 }
 
 function checkClass(model: ClassModel): readonly Finding[] {
