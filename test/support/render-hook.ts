@@ -18,9 +18,12 @@ export function renderHook<Props, Result>(
 ): RenderedHook<Props, Result> {
   const document = { nodeType: 9, addEventListener: () => undefined };
   const container = { ...document, nodeType: 1, tagName: 'div', ownerDocument: document };
-  vi.stubGlobal('window', { HTMLIFrameElement: Object });
+  const stubWindow = (): void => void vi.stubGlobal('window', { HTMLIFrameElement: Object });
+  stubWindow();
   const root = createRoot(container);
   onTestFinished(async () => {
+    // Another hook of the same test may have removed it.
+    stubWindow();
     root.unmount();
     // React's scheduler may have a last task, which reads `window`.
     await new Promise((resolve) => setImmediate(resolve));

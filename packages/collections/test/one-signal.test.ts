@@ -1,4 +1,4 @@
-import type { Cluster, Unsubscribe } from 'decoraft/client';
+import type { Cluster, Subscription } from 'decoraft/client';
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { consume } from '../src/queue/queue-worker.js';
@@ -38,12 +38,16 @@ function createBusyMachine(): WaiterSessions<WaiterNotice> {
     on: () => undefined,
     off: () => undefined,
     trackWait,
+    bypassFences: (call: () => unknown) => call(),
   };
-  const unsubscribe = { ended: new Promise(() => undefined) } as unknown as Unsubscribe;
+  const notices = {
+    ready: Promise.resolve(),
+    [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => undefined) }),
+  };
   return new WaiterSessions<WaiterNotice>(cluster as unknown as Cluster, {
     register: () => Promise.resolve(1),
     unregister: () => Promise.resolve(),
-    listen: () => Promise.resolve(unsubscribe),
+    subscribe: () => notices as unknown as Subscription<WaiterNotice>,
   });
 }
 

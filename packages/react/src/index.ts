@@ -172,7 +172,7 @@ export interface EventOptions {
  */
 export function useEvent<Args extends readonly unknown[]>(
   event: Method<Args, Unsubscribe>,
-  ...args: NoInfer<Args> | [...NoInfer<Args>, EventOptions]
+  ...args: NoInfer<Args | [...Args, EventOptions]>
 ): DecoraftError | undefined {
   const [error, setError] = useState<DecoraftError>();
   const listenerIndex = args.length - (typeof args.at(-1) === 'function' ? 1 : 2);

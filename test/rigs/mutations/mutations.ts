@@ -9,6 +9,7 @@ import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
 import { DUMPS } from './list/dumps.js';
 import { ELECTIONS } from './list/elections.js';
+import { ENDINGS } from './list/endings.js';
 import { ERASURES } from './list/erasures.js';
 import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
@@ -69,6 +70,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VERIFICATION,
   ...COLLECTIONS,
   ...MEMBERS,
+  ...ENDINGS,
   ...LOGINS,
   ...SNAPSHOTS,
   ...READS,

@@ -1,6 +1,7 @@
 import {
   backoff,
   DecoraftError,
+  hasCode,
   MAX_INT32,
   onAbort,
   rejectOnAbort,
@@ -90,7 +91,8 @@ export class Consumer<Event> {
           await this.#consumeInSession();
         } catch (thrown) {
           if (signal.aborted) return;
-          if (!isTemporary(thrown)) throw thrown;
+          // A named subscription promises every event, so it has ended for good after an overflow.
+          if (!isTemporary(thrown) || hasCode(thrown, 'SubscriptionOverflow')) throw thrown;
           if (this.#failures === 0) this.#warn('interrupted; joining again', thrown);
           await sleep(clock, backoff(this.#failures++, REJOIN_BACKOFF, random), signal);
         }
