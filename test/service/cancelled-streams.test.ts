@@ -387,6 +387,6 @@ it('many cancelled streams leave no calls, subscriptions or memory', { tags: 'sl
   await cancelBatches(count);
   const grownBytes = (await measureHeap()) - heapBytes;
   if (count >= 10_000) process.stdout.write(`${count} streams: heap ${heapBytes} + ${grownBytes} bytes\n`);
-  // A stream that stays in memory takes more than 10,000 bytes.
-  expect(grownBytes / count).toBeLessThan(1_500);
+  // The heap grows by about 2 MB, for 10,000 streams as for 30,000.
+  expect(grownBytes).toBeLessThan(4_000_000);
 });
