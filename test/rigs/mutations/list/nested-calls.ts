@@ -125,8 +125,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a live join fails during a build',
     test: BUILDS,
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
-    find: 'else if (isNotReady(thrown)) watch.store.markStale();',
-    replace: '',
+    find: "isNotReady(thrown) || DecoraftError.from(thrown).nextStep === 'try later'",
+    replace: 'isNotReady(undefined)',
   },
   {
     name: 'nested calls: a getter adds changes after the checks',

@@ -56,7 +56,7 @@ export const liveJoins: Feature = {
       machines: { cards: () => entities(Card) },
       security: { principals: [BACKEND] },
       stepped: ({ replica, status }) => status && oracle.attach(replica),
-      use: (context) => createUser(context, scenario, oracle),
+      use: (context) => createUser(context, scenario, oracle, run.fail),
       operate(stage) {
         oracle.step(stage);
         if (has('repairs') && random() < 0.3) repair(stage, scenario.drawRepair());
@@ -141,7 +141,12 @@ interface Page {
   readonly close: () => void;
 }
 
-function createUser({ client, random, spawn }: WorkloadContext, scenario: Scenario, oracle: Oracle): User {
+function createUser(
+  { client, random, spawn }: WorkloadContext,
+  scenario: Scenario,
+  oracle: Oracle,
+  fail: Run['fail'],
+): User {
   function openPage(): Page {
     const viewer = choose(random, VIEWERS);
     const queries = new Map<CardCall, LiveQuery<unknown>>();
@@ -152,7 +157,7 @@ function createUser({ client, random, spawn }: WorkloadContext, scenario: Scenar
           .get(view.key!)
           .watch(view.method, ...view.args);
         queries.set(view, query);
-        return follow(query, run.fail, ({ value }) => value && oracle.checkDelivered(viewer, view, value));
+        return follow(query, fail, ({ value }) => value && oracle.checkDelivered(viewer, view, value));
       });
     if (random() < 0.5) {
       const browser = spawn(watchAll, { token: JSON.stringify(viewer), sessionTimeoutMs: 5_000 });
