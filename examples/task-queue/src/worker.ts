@@ -8,7 +8,7 @@ import { type Task, TASKS } from './task.js';
 const [name = 'worker', addresses = '["127.0.0.1:2100"]'] = process.argv.slice(2);
 const VISIBILITY_MS = 3_000;
 
-// The worker may continue under a new session. The queue uses the receipt to reject late results.
+// After an outage, the worker continues under a new session. The queue uses the receipt to reject late results.
 const cluster = await connect(JSON.parse(addresses) as string[], {
   connectTimeoutMs: 30_000,
   sessionTimeoutMs: 5_000,

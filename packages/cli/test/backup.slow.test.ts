@@ -243,7 +243,8 @@ describe('decoraft backup restore', () => {
     onTestFinished(() => old.close());
     const client = getTexts(old);
     const events: unknown[] = [];
-    const ended = (await client.onChanged('key-3', (change) => events.push(change))).ended;
+    const stop = await client.onChanged('key-3', (change) => events.push(change));
+    const gap = new Promise((resolve) => stop.onGap(resolve));
     await client.set('last', 'before');
     await workspace.run('backup', 'create', '--addresses', address, '--to', 'backup');
     await client.set('last', 'after');
@@ -253,11 +254,11 @@ describe('decoraft backup restore', () => {
     // The backup contains the session. If it were restored, this command would run although its predecessors
     // were lost.
     await expect(client.set('last', 'late')).rejects.toMatchObject({ code: 'SessionExpired' });
-    expect(await ended).toMatchObject({ code: 'SessionExpired' });
+    expect(await gap).toMatchObject({ code: 'SessionExpired' });
     const other = await connectTexts(address);
     expect(await other.get('last')).toBe('before');
     await other.set('key-3', 'other');
-    expect(events).toEqual([]);
+    await expect.poll(() => events).toMatchObject([{ value: 'other' }]);
   });
 
   test('refuses a directory that is not empty, and leaves it unchanged', async () => {

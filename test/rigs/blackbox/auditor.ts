@@ -60,10 +60,10 @@ export class Auditor {
   }
 
   async #listenTo(key: string): Promise<void> {
-    const { ended } = await this.#journal.onChanged(key, (change) => this.changeLog.record(change));
-    void ended.then(
-      (reason) =>
-        reason && this.#problems.push(`the subscription without proxies has ended: ${reason.message}`),
-    );
+    const stop = await this.#journal.onChanged(key, (change) => this.changeLog.record(change));
+    const report = (reason: Error | undefined) =>
+      reason && this.#problems.push(`the subscription without proxies has ended: ${reason.message}`);
+    stop.onGap(report);
+    void stop.ended.then(report);
   }
 }

@@ -7,7 +7,7 @@ import {
   sleep,
   type Timer,
 } from '../base/index.js';
-import type { Cluster, Declared, Reset } from '../client/index.js';
+import type { CallOptions, Cluster, Declared, Reset } from '../client/index.js';
 import { HeartbeatSender } from './heartbeats/heartbeat-sender.js';
 import { type LeaseInstant, MemberLease } from './lease.js';
 import { addLocalMember } from './local-members.js';
@@ -249,7 +249,7 @@ export class Member extends EventEmitter<MemberEvents> {
   async leave(): Promise<void> {
     if (this.#end === 'replaced' || this.#end === 'removed') return this.close();
     this.#finish('left');
-    this.#leaving ??= this.#registry.resign(this.#identity, 'leave');
+    this.#leaving ??= this.#resign('leave');
     try {
       this.#recordVersion(await this.#leaving);
     } catch (thrown) {
@@ -267,13 +267,10 @@ export class Member extends EventEmitter<MemberEvents> {
   async close(): Promise<void> {
     this.#finish('closed');
     if (this.#end === 'left' || this.#end === 'failed') return;
-    this.#closing ??= this.#registry
-      .with({ timeoutMs: CLOSE_TIMEOUT_MS })
-      .resign(this.#identity, 'close')
-      .then(
-        (response) => this.#recordVersion(response),
-        () => undefined,
-      );
+    this.#closing ??= this.#resign('close', { timeoutMs: CLOSE_TIMEOUT_MS }).then(
+      (response) => this.#recordVersion(response),
+      () => undefined,
+    );
     await this.#closing;
   }
 
@@ -284,6 +281,11 @@ export class Member extends EventEmitter<MemberEvents> {
 
   get #identity(): MemberIncarnation {
     return { id: this.id, incarnation: this.incarnation };
+  }
+
+  /** Also while the connection has lost a lock, because a resignation only releases. */
+  #resign(how: 'close' | 'leave', options: CallOptions = {}): Promise<MembershipResponse> {
+    return this.#cluster.bypassFences(() => this.#registry.with(options).resign(this.#identity, how));
   }
 
   #start({ member, version }: Joined): void {
@@ -360,7 +362,8 @@ export class Member extends EventEmitter<MemberEvents> {
   /** Stops acting as a leader from before `version`, and reports that. Never rejects: heartbeats repeat it. */
   async #confirmHandover(version: number, timeoutMs = CLOSE_TIMEOUT_MS): Promise<void> {
     this.#fenceVersion = Math.max(this.#fenceVersion, version);
-    const confirming = this.#registry.with({ timeoutMs }).confirmHandover(this.#identity, version);
+    const registry = this.#registry.with({ timeoutMs });
+    const confirming = this.#cluster.bypassFences(() => registry.confirmHandover(this.#identity, version));
     await confirming.then(
       (response) => this.#recordVersion(response),
       () => undefined,

@@ -205,6 +205,8 @@ export class ClientMonitor {
   async #send(probe: ProgressProbeClient, number: number): Promise<void> {
     if (!this.#listening || this.#listening.status.kind === 'ended') {
       this.#listening = await probe.onSent(this.#name, (received) => void (this.#received = received));
+      // The event of the latest probe may have fallen into the gap.
+      this.#listening.onGap(() => probe.report(this.#name, this.#begun).catch(() => undefined));
     }
     this.#committedIndex = await probe.report(this.#name, number);
     this.#committed = number;

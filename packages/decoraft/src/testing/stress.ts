@@ -78,13 +78,14 @@ class StressClient extends MachineClient {
 
   /**
    * Publishes an event that does not fit a message to this client. It must arrive, or the subscription must
-   * end.
+   * report a gap.
    */
   async receiveLargeEvent({ name }: WorkloadContext, maxMessageBytes: number): Promise<void> {
     const arrival = createDeferred<void>();
     const stop = await (this.subscribe('onPublished', [name], () =>
       arrival.resolve(),
     ) as Promise<Unsubscribe>);
+    stop.onGap(() => arrival.resolve());
     try {
       await this.command('publish', [name, maxMessageBytes + 1]);
       await Promise.race([arrival.promise, stop.ended]);

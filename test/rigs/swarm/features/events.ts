@@ -1,7 +1,7 @@
 import type { Unsubscribe } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
-import { check, type Feature } from '../feature.js';
+import { check, createViolation, type Feature } from '../feature.js';
 import { EventSequence } from '../wallets/event-sequence.js';
 import { KEYS } from '../wallets/wallet.js';
 
@@ -12,18 +12,16 @@ export const events: Feature = {
   create: (run) => ({
     use({ client, name, random }) {
       const open = new Map<string, { sequence: EventSequence; unsubscribe: Unsubscribe }>();
-      function dropOverflowed(): void {
+      function checkOpen(): void {
         for (const [key, { unsubscribe }] of open) {
           const { status } = unsubscribe;
-          if (status.kind !== 'ended') continue;
-          const mayEnd = run.has('limits') && hasCode(status.reason, 'SubscriptionOverflow');
-          check(mayEnd, 'gapless-events', `the subscription to ${key} has ended: ${String(status.reason)}`);
-          open.delete(key);
+          const reason = status.kind === 'ended' && String(status.reason);
+          check(!reason, 'gapless-events', `the subscription to ${key} has ended: ${reason}`);
         }
       }
       return {
         async round() {
-          dropOverflowed();
+          checkOpen();
           const key = choose(random, KEYS);
           const known = open.get(key);
           if (known && random() < 0.6) return;
@@ -33,11 +31,18 @@ export const events: Feature = {
           const unsubscribe = await run.books
             .getWallet(client, key)
             .onChanged((count) => sequence.receive(count));
+          unsubscribe.onGap((cause) => {
+            if (run.has('limits') && hasCode(cause, 'SubscriptionOverflow')) sequence.restart();
+            else run.fail(createViolation('gapless-events', `${key} has a gap: ${String(cause)}`));
+          });
           open.set(key, { sequence: sequence.begin(), unsubscribe });
         },
         verify() {
-          dropOverflowed();
-          for (const { sequence } of open.values()) sequence.assertComplete();
+          checkOpen();
+          for (const { sequence, unsubscribe } of open.values()) {
+            const mayBeInGap = run.has('limits') && unsubscribe.status.kind === 'resuming';
+            if (!mayBeInGap) sequence.assertComplete();
+          }
         },
       };
     },

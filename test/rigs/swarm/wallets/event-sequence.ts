@@ -22,6 +22,13 @@ export class EventSequence {
     return this;
   }
 
+  /** Must be called at a gap that was reported. The events after it are checked like those of a new subscription. */
+  restart(): void {
+    this.#first = Infinity;
+    this.#last = 0;
+    this.begin();
+  }
+
   /** Never throws: the client would catch the errors of a listener. */
   receive(number: number): void {
     if (this.#last > 0 && number !== this.#last + 1)
