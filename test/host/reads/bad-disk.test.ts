@@ -1,6 +1,7 @@
 /** The node `a` cannot read its rows any more. That is never the result of a call: another node has one. */
 import { type Cluster, createLiveList, DecoraftError, type LiveQuery } from 'decoraft/client';
 import { defineOperations } from 'decoraft/generated/server';
+import type { Clock } from 'decoraft/internal/base';
 import { MemoryDatabase } from 'decoraft/internal/rows';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { getDefinition } from 'decoraft/internal/state-machine';
@@ -36,10 +37,11 @@ class CarelessChat extends Chat {
 }
 defineOperations(CarelessChat, getDefinition(Chat).table);
 
-/** A storage in memory whose rows fail like those of `durableStorage`. */
+/** A storage in memory whose rows cannot be read once it is broken. */
 class BreakableDisk implements Storage {
   isBroken = false;
   hasFailed = false;
+  clock: Clock | undefined;
   readonly #inner = memoryStorage();
 
   async open(options: Parameters<Storage['open']>[0]): ReturnType<Storage['open']> {
@@ -47,7 +49,8 @@ class BreakableDisk implements Storage {
       if (!this.isBroken) return;
       const error = new DecoraftError('DiskFailed', 'read: EIO');
       this.hasFailed = true;
-      options.onDamage?.(error);
+      // The node must also be safe until the report stops it.
+      this.clock!.after(100, () => options.onDamage?.(error));
       throw error;
     };
     class Database extends MemoryDatabase {
@@ -105,6 +108,7 @@ async function start(prepare?: (ada: Cluster) => Promise<unknown>) {
       dialer: (id) => createNodeDialer(id, () => world),
     },
   );
+  disk.clock = world.clock;
   onTestFinished(() => world.close());
   for (const id of ['a', 'b', 'c']) await world.startNode(id, describeNode());
   await world.leadBy('a');
