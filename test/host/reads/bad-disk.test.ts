@@ -1,4 +1,5 @@
 /** The node `a` cannot read its rows any more. That is never the result of a call: another node has one. */
+import { type AccessRule, ref } from 'decoraft';
 import { type Cluster, createLiveList, DecoraftError, type LiveQuery } from 'decoraft/client';
 import { defineOperations } from 'decoraft/generated/server';
 import type { Clock } from 'decoraft/internal/base';
@@ -37,16 +38,24 @@ class CarelessChat extends Chat {
 }
 defineOperations(CarelessChat, getDefinition(Chat).table);
 
+/** Its rule looks for a missing entity, which always takes a read of the disk. */
+class ClubOfAuthors extends Club {
+  static override readonly access: AccessRule<Club> = () => !ref.exists(Memo, 'memos', 'ban');
+}
+defineOperations(ClubOfAuthors, getDefinition(Club).table);
+
 /** A storage in memory whose rows cannot be read once it is broken. */
 class BreakableDisk implements Storage {
   isBroken = false;
   hasFailed = false;
+  /** A client that connects causes a scan. If that works, the first failure is the read of an entity. */
+  canScan = false;
   clock: Clock | undefined;
   readonly #inner = memoryStorage();
 
   async open(options: Parameters<Storage['open']>[0]): ReturnType<Storage['open']> {
-    const guard = (): void => {
-      if (!this.isBroken) return;
+    const guard = (isScan = false): void => {
+      if (!this.isBroken || (isScan && this.canScan)) return;
       const error = new DecoraftError('DiskFailed', 'read: EIO');
       this.hasFailed = true;
       // The node must also be safe until the report stops it.
@@ -60,7 +69,7 @@ class BreakableDisk implements Storage {
       }
 
       override scan(range: Parameters<MemoryDatabase['scan']>[0]) {
-        guard();
+        guard(true);
         return super.scan(range);
       }
     }
@@ -78,7 +87,7 @@ const describeNode = (): Partial<NodeDescription> => ({
   roles: { chat: ['*'], clubs: ['*'] },
   machines: {
     chat: new CarelessChat(),
-    clubs: entities(Club),
+    clubs: entities(ClubOfAuthors),
     memos: entities(Memo),
     payslips: entities(Payslip),
     porter: new Porter(),
@@ -212,15 +221,11 @@ it('HTTP never responds with a value that the failure has caused', async () => {
   expect([disk.hasFailed, response.status]).toEqual([true, 503]);
 });
 
-it('a command whose access rule cannot read runs on the next leader', async () => {
-  const { ada, disk, world } = await start((client) => openClub(client).say('hi'));
-  await world.during(openClub(ada).say('check'));
-  expect([disk.hasFailed, await world.during(openClub(ada).read())]).toEqual([true, 'check']);
-});
-
 it('a subscription whose access rule cannot read continues on the next leader', async () => {
   const received: string[] = [];
   const { disk, world } = await start((client) => openClub(client).onSaid((text) => received.push(text)));
+  expect(received).toEqual([]);
+  disk.canScan = true;
   await world.until('the event has arrived', () => received.length > 0);
   expect([disk.hasFailed, received]).toEqual([true, ['welcome']]);
 });

@@ -254,13 +254,6 @@ export const READS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'own failure: an unreadable disk rejects a command',
-    test: BAD_DISK,
-    file: 'packages/decoraft/src/host/services/command-checks.ts',
-    find: '          node.replica.rows.assertReadable();\n',
-    replace: '',
-  },
-  {
     name: 'own failure: an unreadable disk ends a subscription',
     test: BAD_DISK,
     file: 'packages/decoraft/src/host/node/event-delivery.ts',

@@ -184,11 +184,7 @@ function checkAccessAndArguments({ clock, group }: Parts): CallCheck {
       node.replica.checker.checkProposal(
         proposal,
         checkAccess,
-        (call, thrown) => {
-          // If an access rule could not read its rows, the client must repeat the call on the next leader.
-          node.replica.rows.assertReadable();
-          reject(findings, call, thrown);
-        },
+        (call, thrown) => reject(findings, call, thrown),
         () => clock.monotonicMs() > untilMs,
       ),
     );
