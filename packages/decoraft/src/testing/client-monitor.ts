@@ -84,7 +84,7 @@ export class ClientMonitor {
   readonly #subscriptions = new Map<SubscriptionState, string>();
   #calls = 0;
   #client: Cluster | undefined;
-  #listening: SubscriptionState | undefined;
+  #listening: Unsubscribe | undefined;
   /** Numbers of the latest probe that was started, that committed, and whose event arrived. */
   #begun = 0;
   #committed = 0;
