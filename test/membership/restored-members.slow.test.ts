@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import { Member, Observer } from 'decoraft/membership';
+import { Member, MEMBER_REGISTRY_NAME, MemberRegistryClient, Observer } from 'decoraft/membership';
 import { restoreBackup, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { closeAll, later } from '../support/later.js';
@@ -38,7 +38,8 @@ it('after a restore, the running members return with their groups, and a replace
   await until('all leases have run out', () => running.every(({ lease }) => !lease.isValid));
   later(await startNode({ ...code, peers, dataDir }));
   await until('all are back', () => isReloaded && running.every(({ lease }) => lease.isValid));
-  await observer.reached(Math.max(...running.map(({ version }) => version)));
+  const { version } = await new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME).createGroup('last');
+  await observer.reached(version);
   const expected = running.map(({ id, incarnation }) => ({ id, incarnation, groups: ['new'] }));
   expect(observer.members).toMatchObject(expected);
   expect(replaced.end).toBe('replaced');

@@ -20,13 +20,18 @@ export function withoutChecks(part: Part): Part {
     restored: async () => undefined,
     operate: (stage) => part.operate?.(withLenientOperator(stage)),
     use(context) {
-      const user = part.use?.({
+      const used = part.use?.({
         ...context,
         spawn: (main, options) => context.spawn((client) => ignoreErrors(() => main(client)), options),
       });
       // A round may wait forever, for example for a workflow whose step has become a dead letter.
       const limit = (work: () => unknown) => Promise.race([ignoreErrors(work), context.sleep(ROUND_MS)]);
-      return { round: () => limit(() => user?.round()), stop: () => limit(() => user?.stop?.()) };
+      return [used]
+        .flat()
+        .map((user) => ({
+          round: () => limit(() => user?.round()),
+          stop: () => limit(() => user?.stop?.()),
+        }));
     },
   };
 }
