@@ -61,7 +61,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
     '../map-index.ts': '3331525e',
-    '../replicated-map.machine.ts': '03b69246',
+    '../replicated-map.machine.ts': '6ecf649b',
   },
 });
 export type ReplicatedMap = Source;
