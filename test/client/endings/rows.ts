@@ -236,7 +236,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
     },
   },
   'a callback for a prefix of a map': {
-    covers: ['listenTo'],
+    covers: [],
     outcomes: LIKE_A_CALLBACK,
     open: (own, world) =>
       probeCallback(

@@ -1,7 +1,6 @@
 import {
   type CallOptions,
   type Cluster,
-  listenTo,
   type Subscription,
   type SubscriptionStatus,
   type Unsubscribe,
@@ -321,8 +320,7 @@ export class ReplicatedMapClient<Value = Data> {
     const [cluster, name, options] = this.#arguments;
     if (!listener) return this.#subscribeToPrefix(prefix);
     const subscribe = (more: CallOptions) => this.#subscribeToPrefix(prefix, more);
-    return listenTo(
-      cluster,
+    return cluster.listenTo(
       { what: `${name}.onPrefixChanged`, signal: options?.signal, subscribe },
       listener,
     );

@@ -65,6 +65,7 @@ import { listenTo, type Unsubscribe } from './listen.js';
 import { LiveCache } from './reads/live-cache.js';
 import type { LiveQuery, LiveSink, RunningQuery } from './reads/live-query.js';
 import { type Declaration, type Declared, Restorer } from './restorer.js';
+import type { WatchedEvents } from './resuming-watcher.js';
 import {
   type RemoteService,
   remoteService,
@@ -453,7 +454,17 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   listen(call: MachineCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
     const what = `${call.machine}.${call.name}`;
     const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
-    return listenTo(this, { what, signal: options.signal, subscribe }, listener);
+    return this.listenTo({ what, signal: options.signal, subscribe }, listener);
+  }
+
+  /**
+   * For libraries whose subscriptions take several steps: calls `listener` with their events, and subscribes again
+   * when the cluster has lost the subscription, as the callbacks of generated clients do.
+   *
+   * @throws DecoraftError `InvalidArgument` unless `listener` is a function; the errors of the first subscription.
+   */
+  listenTo<Event>(events: WatchedEvents<Event>, listener: (event: Event) => unknown): Promise<Unsubscribe> {
+    return listenTo(this, events, listener);
   }
 
   /**

@@ -52,7 +52,7 @@ export type { ConnectionStatus, StatusChange } from './connection/connection-sta
 export { combineClients, type CombinedClients } from './app-client.js';
 export type { EntityClients } from './entity-clients.js';
 export type { Fence } from './fences.js';
-export { listenTo, type Unsubscribe } from './listen.js';
+export type { Unsubscribe } from './listen.js';
 export type { Declaration, Declared } from './restorer.js';
 export { ResumingWatcher, type WatchedEvents, type WatchedState } from './resuming-watcher.js';
 export type { MachineCall } from './connection/group-call.js';

@@ -49,12 +49,7 @@ export interface Unsubscribe extends SubscriptionState {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/**
- * Calls `listener` with the events of a subscription, and subscribes again when the cluster has lost it. For
- * libraries whose subscriptions take several steps; the callbacks of generated clients work like this already.
- *
- * @throws DecoraftError `InvalidArgument` unless `listener` is a function; the errors of the first subscription.
- */
+/** Implements `Cluster.listenTo`. */
 export async function listenTo<Event>(
   cluster: Cluster,
   events: WatchedEvents<Event>,

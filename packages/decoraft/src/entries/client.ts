@@ -33,7 +33,6 @@ export {
   type IndexPage,
   type IndexRange,
   type Interceptor,
-  listenTo,
   listNamedSubscriptions,
   type LiveQuery,
   type LiveSnapshot,
