@@ -13,8 +13,8 @@ const HOLDER = fileURLToPath(new URL('stalled-holder.mjs', import.meta.url));
 it('a frozen holder writes nothing after its lock has passed to another client', async () => {
   const address = (await freePeers())['a']!;
   const machines = { locks: new Locks(), counter: new Counter() };
-  await using _node = await startNode({ id: 'a', peers: { a: address }, dataDir: ':memory:', machines });
-  await using cluster = await connect([address]);
+  await using node = await startNode({ id: 'a', peers: { a: address }, dataDir: ':memory:', machines });
+  await using cluster = await connect([node.address]);
 
   const stall = async (style: 'using' | 'acquire'): Promise<string> => {
     const holder = spawn(process.execPath, [HOLDER, address, style], { stdio: ['pipe', 'pipe', 'inherit'] });

@@ -100,7 +100,7 @@ it('the errors of a callback are logged, and do not interrupt its events', async
   const { add, own, world } = await start({
     logger: { log: (_level, _message, fields) => logged.push(fields?.['reason']) },
   });
-  const listener = (text: string) => {
+  const listener = (text: string): unknown => {
     if (text === 'thrown') throw new Error(text);
     return Promise.reject(new Error(text));
   };

@@ -10,7 +10,7 @@ async function start(options: { readonly ttlMs?: number } = {}) {
   const own = new ReplicatedMapClient<unknown>(await world.connect(), 'map');
   const others = () => new ReplicatedMapClient<unknown>(world.other, 'map');
   await world.run(own.set('api', 'ada', { ...EPHEMERAL, ...options }));
-  /** Gives Ada's client the time to restore the entry, and reads it. */
+  /** Reads an entry, after Ada's client has had the time to restore it. */
   const read = async (key = 'api') => {
     await world.pass(2_000);
     return world.run(others().get(key));
@@ -28,7 +28,7 @@ describe('an ephemeral entry returns', () => {
     const value = { port: 1 };
     await world.run(own.set('api', value, EPHEMERAL));
     value.port = 2;
-    for (const _outage of [1, 2]) {
+    for (let outage = 0; outage < 2; outage++) {
       await world.expire({ after: async () => expect(await read()).toBeUndefined() });
       expect(await read()).toEqual({ port: 1 });
     }

@@ -1,7 +1,7 @@
 /** Nothing ends in silence: each object of a client recovers from each disturbance, or reports its end. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { DISTURBANCES, type Outcome, type Probe, ROWS, WITHOUT_STATE } from './rows.js';
+import { DISTURBANCES, type Probe, ROWS, WITHOUT_STATE } from './rows.js';
 import { World } from './world.js';
 
 const PENDING_EVENTS = 10;
@@ -25,7 +25,8 @@ async function changeAll(world: World, probes: Probes, text: string): Promise<vo
   await world.run(Promise.all(probes.map(async ([, { change }]) => change?.(text))));
 }
 
-async function getOutcome(world: World, probe: Probe, text: string): Promise<Outcome | string> {
+/** Returns an `Outcome`, or a description of the fault. */
+async function getOutcome(world: World, probe: Probe, text: string): Promise<string> {
   for (let attempt = 0; attempt < 20; attempt++) {
     if (probe.hasEnded?.()) return 'ends';
     if (await world.run(Promise.resolve(probe.works(text)))) {

@@ -66,7 +66,7 @@ it('only the commands of the work fail after Lock.using has lost its lock', asyn
 });
 
 it("an interceptor cannot repeat a holder's command in the next session", async () => {
-  const repeat: Interceptor = (next) => (request) => next(request).catch(() => next(request));
+  const repeat: Interceptor = (send) => (request) => send(request).catch(() => send(request));
   const { counter, own, read, world } = await start({ interceptors: [repeat] });
   await world.run(new Lock(own, 'locks', 'a').acquire());
   let adding: Promise<unknown> | undefined;

@@ -34,7 +34,7 @@ export const DISTURBANCES = ['expiry', 'overflow', 'new leader', 'restore', 'new
  * - `gap`: it has recovered, and has reported one gap.
  * - `ends`: it has reported its end.
  */
-export type Outcome = 'works' | 'gap' | 'ends';
+type Outcome = 'works' | 'gap' | 'ends';
 
 /** Observes one object of a client. */
 export interface Probe {
@@ -418,7 +418,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
   },
   'the hook for events': {
     covers: ['useEvent'],
-    // A mounted component belongs to the next user, who has missed nothing.
+    // A mounted component subscribes anew for the next user, so that is not a gap.
     outcomes: ['gap', 'gap', 'works', 'gap', 'works'],
     open(own, world) {
       const notes = new NotesClient(own, 'notes');

@@ -282,7 +282,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#nodes.onSpread = () => {
       // The standbys are the members over which the calls of services rotate.
       this.#keepsStandbys = true;
-      // Without an address, a server that hosts no group would be asked again and again.
+      // Without an address, a server that hosts no group would be queried again and again.
       this.#info(this.#nodes.connectedAddresses[0], {}).catch(() => this.#memberRefresher.invalidate());
     };
     this.#followPool(pool);

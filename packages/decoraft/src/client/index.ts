@@ -21,7 +21,7 @@
  * When a session ends, the client restores what was declared, and aborts what was exclusive:
  *
  * - `restorer.ts`: the one loop that registers things again. `resuming-watcher.ts` uses it for a subscription,
- *   and `listen.ts` for a callback with its gaps.
+ *   and `listen.ts` for a callback with its gaps. `ending.ts` reports an end for good.
  * - `fences.ts`: stops the commands of a holder that has lost its lock.
  *
  * The other files at the top are public classes:
@@ -51,6 +51,7 @@ export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection/connection-status.js';
 export { combineClients, type CombinedClients } from './app-client.js';
 export type { EntityClients } from './entity-clients.js';
+export { Ending } from './ending.js';
 export type { Fence } from './fences.js';
 export type { Unsubscribe } from './listen.js';
 export type { Declaration, Declared } from './restorer.js';

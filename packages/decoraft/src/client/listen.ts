@@ -1,16 +1,11 @@
-import {
-  createDeferred,
-  DecoraftError,
-  getErrorMessage,
-  Listeners,
-  type StopListening,
-  throwUncaught,
-} from '../base/index.js';
+import { DecoraftError, Listeners, type StopListening } from '../base/index.js';
 import type { Cluster } from './cluster.js';
 import { bindToStream } from './connection/stream-signal.js';
+import { Ending } from './ending.js';
 import {
   createSubscriptionStatus,
   LIVE,
+  reportListenerError,
   RESUMING,
   type SubscriptionState,
   type SubscriptionStatus,
@@ -84,12 +79,12 @@ class CallbackState implements SubscriptionState {
   readonly #what: string;
   readonly #status = createSubscriptionStatus();
   readonly #gapListeners = new Listeners<[DecoraftError]>();
-  readonly #ended = createDeferred<DecoraftError | undefined>();
-  #isEndAwaited = false;
+  readonly #ending: Ending;
 
   constructor(cluster: Cluster, what: string) {
     this.#cluster = cluster;
     this.#what = what;
+    this.#ending = new Ending(cluster, `${what}: the callback receives no more events`);
   }
 
   get status(): SubscriptionStatus {
@@ -97,8 +92,7 @@ class CallbackState implements SubscriptionState {
   }
 
   get ended(): Promise<DecoraftError | undefined> {
-    this.#isEndAwaited = true;
-    return this.#ended.promise;
+    return this.#ending.handOver();
   }
 
   statusChanges({ signal }: { readonly signal?: AbortSignal } = {}): AsyncIterable<SubscriptionStatus> {
@@ -124,27 +118,20 @@ class CallbackState implements SubscriptionState {
   }
 
   end(reason: DecoraftError | undefined): void {
-    const isObserved = this.#isEndAwaited || this.#status.hasListeners;
-    if (!this.#status.become({ kind: 'ended', reason })) return;
-    this.#ended.resolve(reason);
-    if (reason && !isObserved)
-      this.#cluster.warn(`${this.#what}: the callback receives no more events`, reason);
+    // The listeners of the status receive the reason too.
+    if (this.#status.hasListeners) void this.#ending.handOver();
+    if (this.#status.become({ kind: 'ended', reason })) this.#ending.report(reason);
   }
 
   /** Calls a listener of the application and reports its errors, which never interrupt delivery. */
   call<Value>(listener: (value: Value) => unknown, value: Value): void {
     try {
       const result = listener(value);
-      if (result instanceof Promise) result.catch((thrown: unknown) => this.#report(thrown));
+      if (result instanceof Promise)
+        result.catch((thrown: unknown) => reportListenerError(this.#cluster.logger, thrown));
     } catch (thrown) {
-      this.#report(thrown);
+      reportListenerError(this.#cluster.logger, thrown);
     }
-  }
-
-  #report(thrown: unknown): void {
-    const { logger } = this.#cluster;
-    if (!logger) return throwUncaught(thrown);
-    logger.log('error', 'a listener threw an error', { reason: getErrorMessage(thrown), err: thrown });
   }
 }
 

@@ -50,7 +50,7 @@ export interface Declared {
 const BACKOFF = { baseMs: 50, maxMs: 2_000 } as const;
 /** A client may have a million declarations. Their attempts must leave room for the application's commands. */
 const MAX_ATTEMPTS_IN_FLIGHT = 256;
-/** So many failures in a row take several seconds, which is longer than an election. */
+/** Ten failures in a row take several seconds, which is longer than an election. */
 const FAILURES_BEFORE_WARNING = 10;
 
 interface RestorerOptions extends Pick<RetryPorts, 'clock' | 'random'> {

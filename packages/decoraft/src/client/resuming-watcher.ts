@@ -100,7 +100,7 @@ export class ResumingWatcher<Event> {
   }
 
   async #restore(signal: AbortSignal): Promise<void> {
-    // Without a time limit: a registration with an unknown outcome would collect events that nobody reads.
+    // Without a time limit: a registration with an unknown outcome would collect events that no loop reads.
     const events = await this.#subscribe({ signal, timeoutMs: MAX_INT32 });
     if (!this.#isClosed) void this.#follow(events);
   }

@@ -7,7 +7,7 @@ import {
   onAbort,
   type StopListening,
 } from '../base/index.js';
-import { type Cluster, type Reset, ResumingWatcher } from '../client/index.js';
+import { type Cluster, Ending, type Reset, ResumingWatcher } from '../client/index.js';
 import { isOutdatedLeader } from './local-members.js';
 import {
   type GroupChange,
@@ -58,17 +58,16 @@ export class Observer {
   #versionWaiters: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
   #watcher: ResumingWatcher<MembershipChanges> | undefined;
   readonly #currentListeners = new Listeners<[boolean]>();
-  readonly #ended = createDeferred<DecoraftError | undefined>();
+  readonly #ending: Ending;
   /** The cluster from which the copy was loaded; `undefined` before that. */
   #clusterId: number | undefined;
   /** The version before missed changes. They are reported once the copy is current, and so has its leaders. */
   #missedFrom: number | undefined;
   #isClosed = false;
-  /** Whether the application has read {@link ended}, so that it learns of an error. */
-  #isEndAwaited = false;
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster;
+    this.#ending = new Ending(cluster, 'an observer has ended; handle that with observer.ended');
     this.#registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME);
   }
 
@@ -114,8 +113,7 @@ export class Observer {
    * prints that error as a warning.
    */
   get ended(): Promise<DecoraftError | undefined> {
-    this.#isEndAwaited = true;
-    return this.#ended.promise;
+    return this.#ending.handOver();
   }
 
   /** Version of the last change received. Can go back after a restore. */
@@ -241,7 +239,7 @@ export class Observer {
   reached(version: number, { signal }: { readonly signal?: AbortSignal } = {}): Promise<void> {
     if (this.isCurrent && this.version >= version) return Promise.resolve();
     if (this.#isClosed)
-      return this.#ended.promise.then((reason) => Promise.reject(reason ?? createClosedError()));
+      return this.#ending.reason.then((reason) => Promise.reject(reason ?? createClosedError()));
     const deferred = createDeferred<void>();
     const waiter = { version, deferred };
     this.#versionWaiters.push(waiter);
@@ -264,7 +262,7 @@ export class Observer {
       createOverflowError: () => createOverflowError(`the loop lags by ${MAX_BUFFERED_CHANGES} changes`),
       onEnd: () => this.#streams.delete(stream),
     });
-    if (this.#isClosed) void this.#ended.promise.then((reason) => stream.end(reason));
+    if (this.#isClosed) void this.#ending.reason.then((reason) => stream.end(reason));
     else this.#streams.add(stream);
     return stream;
   }
@@ -333,11 +331,9 @@ export class Observer {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#cluster.off('reset', this.#handleReset);
-    if (reason && !this.#isEndAwaited)
-      this.#cluster.warn('an observer has ended; handle that with observer.ended', reason);
     for (const stream of this.#streams) stream.end(reason);
     this.#rejectWaiters(reason ?? createClosedError());
-    this.#ended.resolve(reason);
+    this.#ending.report(reason);
     this.#currentListeners.emit(false);
   }
 

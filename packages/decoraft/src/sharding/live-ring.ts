@@ -1,5 +1,5 @@
 import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '../base/index.js';
-import type { Cluster } from '../client/index.js';
+import { type Cluster, Ending } from '../client/index.js';
 import { Observer } from '../membership/index.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
 import { WeightsWatcher, withWeights } from './weights/weights.js';
@@ -156,9 +156,7 @@ const OPTIONS = is.options<ShardRingOptions>(
 export class ShardRing extends LiveRing {
   readonly #observer: Observer;
   readonly #weights: WeightsWatcher | undefined;
-  readonly #ended: Promise<DecoraftError | undefined>;
-  /** Whether the application has read {@link ended}, so that it learns of an error. */
-  #isEndAwaited = false;
+  readonly #ending: Ending;
 
   private constructor(
     cluster: Cluster,
@@ -174,10 +172,12 @@ export class ShardRing extends LiveRing {
     observer.onChange(refresh);
     observer.onReset(refresh);
     observer.onCurrentChanged(refresh);
-    this.#ended = Promise.race([observer.ended, ...(weights ? [weights.ended] : [])]);
-    void this.#ended.then((reason) => {
-      if (reason && !this.#isEndAwaited)
-        cluster.warn(`the ring of group ${options.group} has ended; handle that with ring.ended`, reason);
+    this.#ending = new Ending(
+      cluster,
+      `the ring of group ${options.group} has ended; handle that with ring.ended`,
+    );
+    void Promise.race([observer.ended, ...(weights ? [weights.ended] : [])]).then((reason) => {
+      this.#ending.report(reason);
       return this.close();
     });
   }
@@ -213,8 +213,7 @@ export class ShardRing extends LiveRing {
    * prints that error as a warning.
    */
   get ended(): Promise<DecoraftError | undefined> {
-    this.#isEndAwaited = true;
-    return this.#ended;
+    return this.#ending.handOver();
   }
 
   /** Stops updates. The ring names no owner any more. */

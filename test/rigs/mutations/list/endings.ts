@@ -6,7 +6,7 @@ const CALLBACKS_TEST = 'test/client/endings/callbacks.slow.test.ts';
 const ENTRIES_TEST = 'test/client/endings/ephemeral-entries.slow.test.ts';
 const HOLDERS_TEST = 'test/client/endings/holders.slow.test.ts';
 
-/** What a client restores and aborts when its session ends. */
+/** The end of a client's session: callbacks and ephemeral entries return, and holders are fenced. */
 export const ENDINGS: readonly Mutation[] = [
   {
     name: 'a lost subscription is not restored',

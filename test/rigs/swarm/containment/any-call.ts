@@ -26,12 +26,10 @@ export function withoutChecks(part: Part): Part {
       });
       // A round may wait forever, for example for a workflow whose step has become a dead letter.
       const limit = (work: () => unknown) => Promise.race([ignoreErrors(work), context.sleep(ROUND_MS)]);
-      return [used]
-        .flat()
-        .map((user) => ({
-          round: () => limit(() => user?.round()),
-          stop: () => limit(() => user?.stop?.()),
-        }));
+      return [used].flat().map((user) => ({
+        round: () => limit(() => user?.round()),
+        stop: () => limit(() => user?.stop?.()),
+      }));
     },
   };
 }

@@ -5,9 +5,7 @@ import {
   isOutOfService,
   type Logger,
   MAX_INT32,
-  noopLogger,
   sleep,
-  throwUncaught,
   type Wait,
 } from '../../base/index.js';
 import {
@@ -42,7 +40,7 @@ import {
 import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
-import type { ClientSubscription, SubscriptionFeed } from './subscription.js';
+import { type ClientSubscription, reportListenerError, type SubscriptionFeed } from './subscription.js';
 
 const EVENTS = methodId(GROUP_METHOD.events);
 const RELAY_EVENTS = methodId(GROUP_METHOD.relayEvents);
@@ -325,16 +323,8 @@ export class EventDispatcher implements SubscriptionFeed {
     this.#heartbeats.checkTime();
   }
 
-  /** Logs an error thrown by a listener. Without a logger, it surfaces as an uncaught exception. */
   report(thrown: unknown): void {
-    const { logger } = this.#options;
-    if (logger !== noopLogger) {
-      return logger.log('error', 'a listener threw an error', {
-        reason: getErrorMessage(thrown),
-        err: thrown,
-      });
-    }
-    throwUncaught(thrown);
+    reportListenerError(this.#options.logger, thrown);
   }
 
   /** Starts sending heartbeats. Called once, when the cluster is connected. */

@@ -3,8 +3,12 @@ import {
   createDeferred,
   type Deferred,
   getDetail,
+  getErrorMessage,
+  type Logger,
   MAX_INT32,
+  noopLogger,
   onAbort,
+  throwUncaught,
   waitForItem,
 } from '../../base/index.js';
 import {
@@ -53,6 +57,12 @@ export const RESUMING: SubscriptionStatus = { kind: 'resuming' };
 
 export function createSubscriptionStatus(): StatusTracker<SubscriptionStatus> {
   return new StatusTracker({ first: RESUMING, isFinal: ({ kind }) => kind === 'ended', backlog: 1 });
+}
+
+/** Logs an error thrown by a listener. Without a logger, it surfaces as an uncaught exception. */
+export function reportListenerError(logger: Logger | undefined, thrown: unknown): void {
+  if (!logger || logger === noopLogger) return throwUncaught(thrown);
+  logger.log('error', 'a listener threw an error', { reason: getErrorMessage(thrown), err: thrown });
 }
 
 /**
