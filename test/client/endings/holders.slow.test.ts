@@ -1,7 +1,14 @@
 /** The commands of a holder that has lost its lock fail. `stalled-holders.process.test.ts` freezes a real one. */
-import { CounterClient, LeaderElection, Lock, Semaphore } from '@decoraft/collections/client';
+import {
+  CounterClient,
+  LeaderElection,
+  Lock,
+  ReplicatedMapClient,
+  Semaphore,
+} from '@decoraft/collections/client';
 import type { Cluster, ConnectOptions, Interceptor } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
+import { Member } from 'decoraft/membership';
 import { expect, it } from 'vitest';
 import { catchError } from '../site.js';
 import { SESSION_MS, World } from './world.js';
@@ -63,6 +70,49 @@ it('only the commands of the work fail after Lock.using has lost its lock', asyn
   expect(await world.run(using)).toMatchObject({ code: 'SessionExpired' });
   expect(failures).toMatchObject([fenced('lock a'), fenced('lock a')]);
   expect(await world.run(counter.increment(1))).toBe(2);
+});
+
+it('a branch that outlives the work of a lost lock stays fenced', async () => {
+  const { counter, expire, own, world } = await start();
+  const [first, second] = [createDeferred<void>(), createDeferred<void>()];
+  let straggler: Promise<unknown> | undefined;
+  const using = catchError(
+    new Lock(own, 'locks', 'a').using(() => {
+      straggler = catchError(second.promise.then(() => counter.increment(10)));
+      return Promise.all([straggler, first.promise.then(() => counter.increment(20))]);
+    }),
+  );
+  await world.pass(500);
+  await expire();
+  first.resolve();
+  expect(await world.run(using)).toMatchObject(fenced('lock a'));
+  second.resolve();
+  expect(await world.run(straggler!)).toMatchObject(fenced('lock a'));
+  expect(await world.run(counter.increment(1))).toBe(1);
+});
+
+it('the commands of work that has exceeded maxHoldMs fail', async () => {
+  const { counter, own, world } = await start();
+  const stall = createDeferred<void>();
+  let late: Promise<unknown> | undefined;
+  const work = () => (late = catchError(stall.promise.then(() => counter.increment(10))));
+  const using = catchError(new Lock(own, 'locks', 'a').using(work, { maxHoldMs: 1_000 }));
+  expect(await world.run(using)).toMatchObject({ code: 'DeadlineExceeded' });
+  await world.run(new Lock(world.other, 'locks', 'a').acquire());
+  stall.resolve();
+  expect(await world.run(late!)).toMatchObject(fenced('lock a'));
+  expect(await world.run(counter.increment(1))).toBe(1);
+});
+
+it('members and ephemeral entries return while a lost lock is not released', async () => {
+  const { own, world } = await start();
+  const member = await world.run(Member.join(own, { address: 'ada', timeoutMs: 2_000 }));
+  await world.run(new ReplicatedMapClient(own, 'map').set('api', 'ada', { ephemeral: true }));
+  await world.run(new Lock(own, 'locks', 'a').acquire());
+  await world.expire();
+  await world.pass(5_000);
+  const value = await world.run(new ReplicatedMapClient(world.other, 'map').get('api'));
+  expect([member.lease.isValid, value]).toEqual([true, 'ada']);
 });
 
 it("an interceptor cannot repeat a holder's command in the next session", async () => {

@@ -38,8 +38,8 @@ interface WorldOptions {
   readonly hasBackup?: boolean;
 }
 
-const auth: NodeDescription['auth'] = ({ token }) =>
-  token ? { id: token, roles: ['decoraft:admin'] } : undefined;
+/** The node calls itself without a token, to take members offline. */
+const auth: NodeDescription['auth'] = ({ token = 'the node' }) => ({ id: token, roles: ['decoraft:admin'] });
 
 function createMachines() {
   return {

@@ -106,6 +106,6 @@ test('a lock in doubt is released for its holder if the session survives an outa
   for (const id of 'abc') from(id).heal();
   expect(await cluster.during(lock.holder())).toMatchObject({ token: held.token });
   vi.advanceTimersByTime(10_000);
-  await cluster.during(lock.acquire());
+  await cluster.during(new Lock((await connect(SHORT)).client, 'locks', 'a').acquire());
   expect(await held.release()).toBe(false);
 });

@@ -134,8 +134,8 @@ export class Lock {
   /**
    * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running
    * work. A release that fails is retried in the background, and does not fail work that has ended under the
-   * lock. If the lock is lost, the later commands of `work` reject with `SessionExpired`; in a browser, all
-   * commands of the connection do until the work has ended.
+   * lock. If the lock is lost or `maxHoldMs` has passed, the later commands of `work` reject with
+   * `SessionExpired`; in a browser, all commands of the connection do until this method has settled.
    *
    * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost
    *   before its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
@@ -220,6 +220,7 @@ function limitWork<Result>(
   const { signal } = held;
   const limit = new AbortController();
   const removeListener = onAbort(signal, () => limit.abort(signal.reason));
+  onAbort(limit.signal, () => held.fence(limit.signal.reason));
   const message = `${what}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
   return runJob(() => work(limit), limit, { timeoutMs: maxHoldMs }, message).finally(removeListener);
 }

@@ -66,6 +66,11 @@ export class HeldResource {
     return this.#fence.confine(work);
   }
 
+  /** Makes the holder's later commands fail, because the resource is about to be taken from it. */
+  fence(reason: unknown): void {
+    this.#fence.raise(reason);
+  }
+
   #lose(reason: unknown): void {
     this.#stopWatching();
     this.#released = Promise.resolve(false);

@@ -527,7 +527,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     return this.#fences.create(what);
   }
 
-  /** For the commands of a library that release things. `call` must make its command before any `await`. */
+  /** For the commands of a library that release or restore things. `call` must make its command before any `await`. */
   bypassFences<Result>(call: () => Result): Result {
     return this.#fences.bypass(call);
   }
@@ -782,7 +782,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       if (held) this.#calls.hold(call, options, held, () => this.#intercept(request, call, send));
       else this.#intercept(request, call, send);
     };
-    return this.#calls.run(options, begin, what, kind);
+    return this.#fences.runOutsideWork(() => this.#calls.run(options, begin, what, kind));
   }
 
   /** Passes a call through all interceptors, which may delay or repeat it, but not beyond the current epoch. */

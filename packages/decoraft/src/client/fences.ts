@@ -4,10 +4,11 @@ import { contextVariable, DecoraftError, getErrorMessageWithoutCode, isContextAs
 export interface Fence {
   /** From now on, the holder's commands reject with `SessionExpired`. @param cause Why the resource is lost. */
   raise(cause: unknown): void;
-  /** Ends the fence, because the holder has released the resource. Confined work stays fenced until it settles. */
+  /** Ends the fence, because the holder has released the resource. Work that was fenced by then stays so. */
   remove(): void;
   /**
-   * Runs `work`, and applies the fence only to the commands that it makes, until it has settled. A browser cannot
+   * Runs `work`, and applies the fence only to its commands. If the fence is raised before `work` has settled, it
+   * applies for good to all that `work` has started: a branch of `Promise.all` may outlive it. A browser cannot
    * follow work across an `await`, so there the fence applies to all commands until it is removed.
    */
   confine<Result>(work: () => Result | PromiseLike<Result>): Promise<Result>;
@@ -16,11 +17,13 @@ export interface Fence {
 /** The state of one {@link Fence}. */
 interface Holder {
   readonly what: string;
-  /** Set while the fence is raised. */
+  /** Set when the fence is raised. */
   loss: { readonly cause: unknown } | undefined;
-  /** Whether the fence only applies to work that is running. */
+  /** Whether the fence only applies to one piece of work. */
   isConfined: boolean;
 }
+
+const NO_HOLDERS: readonly Holder[] = [];
 
 /**
  * The fences of a connection, shared with its connections to further groups.
@@ -34,10 +37,12 @@ export class Fences {
   /** The raised fences that apply to all commands. */
   readonly #blocking = new Set<Holder>();
   /** The confined fences whose work the current code belongs to. */
-  readonly #enclosing = contextVariable<readonly Holder[]>([], 'the fences of a connection');
+  readonly #enclosing = contextVariable<readonly Holder[]>(NO_HOLDERS, 'the fences of a connection');
   /** One for each group. */
   readonly #sessionChecks = new Set<() => void>();
   #isBypassed = false;
+  /** Until this is set, the context of a command only matters while a fence exists. */
+  #hasFencedWork = false;
 
   /**
    * Adds a function that raises the fences of a session whose time has run out. After a freeze, the holder's code
@@ -71,12 +76,17 @@ export class Fences {
     }
   }
 
+  /** Runs code of the connection itself. Its sockets and timers outlive the work that has caused them. */
+  runOutsideWork<Result>(callback: () => Result): Result {
+    return this.#isInUse ? this.#enclosing.run(NO_HOLDERS, callback) : callback();
+  }
+
   /**
    * Must be called in the turn in which a command is made. Returns the check for each time that the command starts,
    * because an interceptor may delay or repeat it; `undefined` if no fence can apply.
    */
   createCheck(): ((command: string) => void) | undefined {
-    if (this.#all.size === 0 || this.#isBypassed) return undefined;
+    if (!this.#isInUse || this.#isBypassed) return undefined;
     const enclosing = this.#enclosing.get();
     return (command) => {
       for (const check of this.#sessionChecks) check();
@@ -84,6 +94,10 @@ export class Fences {
       const holder = blocking ?? enclosing.find(({ loss }) => loss);
       if (holder) throw createFencedError(command, holder);
     };
+  }
+
+  get #isInUse(): boolean {
+    return this.#all.size > 0 || this.#hasFencedWork;
   }
 
   #raise(holder: Holder, cause: unknown): void {
@@ -94,7 +108,6 @@ export class Fences {
 
   #remove(holder: Holder): void {
     if (holder.isConfined) return;
-    holder.loss = undefined;
     this.#all.delete(holder);
     this.#blocking.delete(holder);
   }
@@ -108,15 +121,17 @@ export class Fences {
       const outer = this.#enclosing.get().filter((other) => this.#all.has(other));
       return await this.#enclosing.run([...outer, holder], work);
     } finally {
-      holder.isConfined = false;
-      this.#remove(holder);
+      this.#all.delete(holder);
+      if (holder.loss) this.#hasFencedWork = true;
     }
   }
 }
 
 function createFencedError(command: string, { isConfined, loss, what }: Holder): DecoraftError {
-  const advice = isConfined ? 'end the work' : 'stop the work and release it';
+  const advice = isConfined
+    ? 'make further commands outside of that work'
+    : 'stop the work and release it before further commands';
   const problem = `${command}: not sent, because this client has lost ${what}`;
-  const message = `${problem}; ${advice} before further commands (${getErrorMessageWithoutCode(loss?.cause)})`;
+  const message = `${problem}; ${advice} (${getErrorMessageWithoutCode(loss?.cause)})`;
   return new DecoraftError('SessionExpired', message, { cause: loss?.cause, data: { lost: what } });
 }

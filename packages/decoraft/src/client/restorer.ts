@@ -50,6 +50,8 @@ export interface Declared {
 const BACKOFF = { baseMs: 50, maxMs: 2_000 } as const;
 /** A client may have a million declarations. Their attempts must leave room for the application's commands. */
 const MAX_ATTEMPTS_IN_FLIGHT = 256;
+/** An attempt may wait for a group that is down. After this time, it no longer keeps the others waiting. */
+const MAX_SLOT_MS = 10_000;
 /** Ten failures in a row take several seconds, which is longer than an election. */
 const FAILURES_BEFORE_WARNING = 10;
 
@@ -144,7 +146,7 @@ export class Restorer {
     while (entry.isLost && !signal.aborted) {
       await this.#offline?.promise;
       try {
-        await this.#slots.run(() => this.#attempt(entry, signal));
+        await this.#runInSlot(() => this.#attempt(entry, signal));
       } catch (thrown) {
         this.#handleLoss(entry, thrown);
         if (signal.aborted) break;
@@ -155,6 +157,17 @@ export class Restorer {
       }
     }
     this.#restoring.delete(entry);
+  }
+
+  async #runInSlot(start: () => Promise<void>): Promise<void> {
+    let attempt: Promise<void> | undefined;
+    await this.#slots.run(async () => {
+      const overdue = createDeferred<void>();
+      const timer = this.#options.clock.after(MAX_SLOT_MS, overdue.resolve);
+      attempt = start();
+      await Promise.race([attempt, overdue.promise]).finally(() => timer.cancel());
+    });
+    await attempt;
   }
 
   #attempt(entry: Entry, signal: AbortSignal): Promise<void> {
