@@ -62,6 +62,13 @@ describe('an ephemeral entry returns', () => {
     expect([await read(), world.warnings]).toEqual([undefined, []]);
   });
 
+  it('if its own client has failed to delete it', async () => {
+    const { own, read, world } = await start();
+    await expect(own.with({ signal: AbortSignal.abort() }).clear()).rejects.toThrow('abort');
+    await world.expire();
+    expect([await read(), world.warnings]).toEqual(['ada', []]);
+  });
+
   it('with thousands of others', async () => {
     const { others, own, world } = await start();
     await world.run(Promise.all(Array.from({ length: 5_000 }, (_, at) => own.set(`${at}`, at, EPHEMERAL))));
@@ -103,6 +110,42 @@ describe('an ephemeral entry reports its end, and does not return,', () => {
     expect(await read()).toBeUndefined();
   });
 
+  it('if another client replaces it before its own has subscribed to the ends', async () => {
+    const world = await World.start();
+    const own = new ReplicatedMapClient(await world.connect(), 'map');
+    const others = new ReplicatedMapClient(world.other, 'map');
+    await world.run(Promise.all([own.set('first', 1), others.set('first', 2)]));
+    const setting = own.set('api', 'ada', EPHEMERAL);
+    const replace = async (): Promise<void> => {
+      while (!(await others.compareAndSet('api', 'ada', 'carol')));
+    };
+    await world.run(Promise.all([setting, replace()]));
+    await world.pass(2_000);
+    expect([await world.run(own.get('api')), world.warnings]).toEqual(['carol', reportOf('replaced')]);
+  });
+
+  it('if more entries end at once than a subscription holds', async () => {
+    const world = await World.start({ limits: { pendingEvents: 100 } });
+    const own = new ReplicatedMapClient(await world.connect(), 'map');
+    const others = new ReplicatedMapClient(world.other, 'map');
+    const ended: string[] = [];
+    own.onEphemeralEnded((key) => ended.push(key));
+    const keys = Array.from({ length: 700 }, (_, at) => `${at}`);
+    await world.run(Promise.all([...keys, 'last', 'kept'].map((key) => own.set(key, 1, EPHEMERAL))));
+    await world.pass(500);
+    await world.whileOffline(() => world.run(Promise.all(keys.map((key) => others.delete(key)))));
+    await world.pass(3_000);
+    await world.run(others.delete('last'));
+    await world.pass(500);
+    expect([ended.toSorted(), world.warnings]).toEqual([[...keys, 'last'].toSorted(), []]);
+  });
+
+  it('if it has a time to live, and the cluster has changed', async () => {
+    const { read, world } = await start({ ttlMs: 60_000 });
+    await world.recreate();
+    expect([await read(), world.warnings]).toEqual([undefined, reportOf('time to live')]);
+  });
+
   it('if it was set with a condition', async () => {
     const { own, read, world } = await start();
     expect(await world.run(own.compareAndSet('api', 'ada', 'claimed', EPHEMERAL))).toBe(true);
@@ -128,7 +171,8 @@ it('an ephemeral entry that its own client has deleted or replaced ends without 
   const { own, read, world } = await start();
   const pipelined = [own.set('brief', 1, EPHEMERAL), own.delete('brief')];
   await world.run(Promise.all([...pipelined, own.set('kept', 1, EPHEMERAL), own.set('kept', 2)]));
-  await world.expire({ after: async () => void own.delete('api').catch(() => undefined) });
+  const remove = (): Promise<unknown> => own.delete('api').catch(() => own.delete('api'));
+  await world.expire({ after: async () => void remove() });
   expect([await read(), await read('brief'), await read('kept')]).toEqual([undefined, undefined, 2]);
   expect(world.warnings).toEqual([]);
 });

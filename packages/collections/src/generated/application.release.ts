@@ -5,7 +5,7 @@ import * as external1 from 'decoraft/client';
 import * as external2 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release2_6b81c7e31499 } from '../releases/0002-6b81c7e31499.release.js';
-import { read as release3_2090c552f606 } from '../releases/0003-2090c552f606.release.js';
+import { read as release5_e40e93bb5fcb } from '../releases/0005-e40e93bb5fcb.release.js';
 import { read as part_6f105b027cad } from '../releases/parts/activity-ts.6f105b027cad.release.js';
 import { read as part_a199c6684761 } from '../releases/parts/barriers-class.a199c6684761.release.js';
 import { read as part_d6f054899c8d } from '../releases/parts/barriers-machine-ts.d6f054899c8d.release.js';
@@ -29,8 +29,8 @@ import { read as part_9fa66b7280b5 } from '../releases/parts/listing-ts.9fa66b72
 import { read as part_d3aa0b0071d1 } from '../releases/parts/locks-class.d3aa0b0071d1.release.js';
 import { read as part_30c10d0638a7 } from '../releases/parts/locks-dashboard-ts.30c10d0638a7.release.js';
 import { read as part_e7910bf10c27 } from '../releases/parts/locks-machine-ts.e7910bf10c27.release.js';
+import { read as part_388cbc9dd4b7 } from '../releases/parts/map-index-ts.388cbc9dd4b7.release.js';
 import { read as part_7d8cc1b24595 } from '../releases/parts/map-index-ts.7d8cc1b24595.release.js';
-import { read as part_82152c3e2ddb } from '../releases/parts/map-index-ts.82152c3e2ddb.release.js';
 import { read as part_dc88688de364 } from '../releases/parts/queue-index-ts.dc88688de364.release.js';
 import { read as part_e9a275ee6fab } from '../releases/parts/queue-items-ts.e9a275ee6fab.release.js';
 import { read as part_98396a20f9db } from '../releases/parts/queue-state-ts.98396a20f9db.release.js';
@@ -41,10 +41,10 @@ import { read as part_810fb5021f52 } from '../releases/parts/queues-machine-ts.8
 import { read as part_ea9b3bc17aaa } from '../releases/parts/rate-limits-class.ea9b3bc17aaa.release.js';
 import { read as part_b3efae3289fc } from '../releases/parts/rate-limits-machine-ts.b3efae3289fc.release.js';
 import { read as part_c21defdb3d2e } from '../releases/parts/removal-ts.c21defdb3d2e.release.js';
-import { read as part_9f3e651e2c68 } from '../releases/parts/replicated-map-class.9f3e651e2c68.release.js';
 import { read as part_a64a9faf9e7d } from '../releases/parts/replicated-map-class.a64a9faf9e7d.release.js';
+import { read as part_eccd1899703b } from '../releases/parts/replicated-map-class.eccd1899703b.release.js';
 import { read as part_30cb5570c4fe } from '../releases/parts/replicated-map-machine-ts.30cb5570c4fe.release.js';
-import { read as part_9d4d4581b29e } from '../releases/parts/replicated-map-machine-ts.9d4d4581b29e.release.js';
+import { read as part_8a4d31eeff4f } from '../releases/parts/replicated-map-machine-ts.8a4d31eeff4f.release.js';
 import { read as part_ed2a78bbb7c5 } from '../releases/parts/replicated-set-class.ed2a78bbb7c5.release.js';
 import { read as part_97d8804cd0cf } from '../releases/parts/replicated-set-machine-ts.97d8804cd0cf.release.js';
 import { read as part_8e9e11a4c354 } from '../releases/parts/result-store-class.8e9e11a4c354.release.js';
@@ -59,8 +59,8 @@ import { read as part_9670eda00d40 } from '../releases/parts/wait-line-ts.9670ed
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
-  id: '2090c552f606',
-  number: 3,
+  id: 'e40e93bb5fcb',
+  number: 5,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,
@@ -68,7 +68,7 @@ export const application: Application = new Application({
   },
   manifests: [
     release2_6b81c7e31499,
-    release3_2090c552f606,
+    release5_e40e93bb5fcb,
   ],
   parts: {
     'a199c6684761': part_a199c6684761,
@@ -118,8 +118,8 @@ export const application: Application = new Application({
     'a146ebccdf3c': part_a146ebccdf3c,
     'c7bc81b71f81': part_c7bc81b71f81,
     'b940e500c99e': part_b940e500c99e,
-    '9f3e651e2c68': part_9f3e651e2c68,
-    '82152c3e2ddb': part_82152c3e2ddb,
-    '9d4d4581b29e': part_9d4d4581b29e,
+    'eccd1899703b': part_eccd1899703b,
+    '388cbc9dd4b7': part_388cbc9dd4b7,
+    '8a4d31eeff4f': part_8a4d31eeff4f,
   },
 });

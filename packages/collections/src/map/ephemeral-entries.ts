@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, type SessionExpired } from 'decoraft/client';
-import { MAX_TIMER_MS, OUTLIVE_STREAM, refuseActAs } from '../support/calls.js';
+import { MAX_TIMER_MS, refuseActAs } from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.js';
 import type { EphemeralEnd, EphemeralEntry, SetCondition, SetOptions } from './map-index.js';
@@ -24,6 +24,7 @@ interface OwnEntry extends EphemeralRequest {
 }
 
 const IF_FREE: SetCondition = { kind: 'version', version: 0 };
+const MAX_ENTRIES_PER_QUERY = 500;
 
 const entriesByCluster = new WeakMap<Cluster, Map<string, EphemeralEntries>>();
 
@@ -38,15 +39,17 @@ export class EphemeralEntries {
   readonly #entries = new Map<string, OwnEntry>();
   readonly #listeners = new Set<{ readonly listener: EphemeralEndListener }>();
   #lastExpiry: SessionExpired | undefined;
-  /** The session for which the machine reports the entries that have ended. */
-  #followedSession: number | undefined;
+  /** The latest pending command of this connection that may change a key, or all keys under `undefined`. */
+  readonly #ownChanges = new Map<string | undefined, Promise<unknown>>();
+  /** The subscription to the entries of a session that have ended. */
+  #following: { readonly session: number; readonly stop: AbortController } | undefined;
 
   private constructor(cluster: Cluster, map: string) {
     this.#cluster = cluster;
     this.#map = map;
     cluster.on('sessionExpired', (expiry) => {
       this.#lastExpiry = expiry;
-      this.#followedSession = undefined;
+      this.#stopFollowing();
       for (const entry of this.#entries.values()) this.#handleExpiry(entry, expiry);
     });
     cluster.on('reset', ({ reason }) => {
@@ -80,17 +83,50 @@ export class EphemeralEntries {
     const calls = new Calls(this.#cluster, this.#map, options);
     const value = copyValue(request.value);
     const expiryBefore = this.#lastExpiry;
-    const result = await calls.setEphemeral(request.key, value, request.options, request.condition);
-    if (!result) return result;
-    const entry = this.#add({ ...request, value }, calls, result.entry);
-    // The reply may have arrived after the end of its session.
-    if (this.#lastExpiry !== expiryBefore) this.#handleExpiry(entry, this.#lastExpiry!);
-    else void this.#follow(entry.calls, result.entry.session);
-    return result;
+    const command = calls.setEphemeral(request.key, value, request.options, request.condition);
+    return this.#track(request.key, command, (result) => {
+      if (!result) return;
+      const entry = this.#add({ ...request, value }, calls, result.entry);
+      // The reply may have arrived after the end of its session.
+      if (this.#lastExpiry !== expiryBefore) this.#handleExpiry(entry, this.#lastExpiry!);
+      else void this.#follow(entry.calls, result.entry.session);
+    });
   }
 
-  /** Must be called when this connection deletes or replaces an entry. Without a key, forgets all entries. */
-  forget(key?: string): void {
+  /**
+   * Must be called for each command of this connection that may delete or replace an entry. Returns its result.
+   *
+   * @param key `undefined` for all entries.
+   */
+  trackChange<Result>(
+    key: string | undefined,
+    command: Promise<Result>,
+    hasChanged: (result: Result) => boolean,
+  ): Promise<Result> {
+    return this.#track(key, command, (result) => {
+      if (hasChanged(result)) this.#forget(key);
+    });
+  }
+
+  /** Calls `onResult` in the order of the commands. */
+  #track<Result>(
+    key: string | undefined,
+    command: Promise<Result>,
+    onResult: (result: Result) => void,
+  ): Promise<Result> {
+    const change: Promise<Result> = command
+      .then((result) => {
+        onResult(result);
+        return result;
+      })
+      .finally(() => {
+        if (this.#ownChanges.get(key) === change) this.#ownChanges.delete(key);
+      });
+    this.#ownChanges.set(key, change);
+    return change;
+  }
+
+  #forget(key: string | undefined): void {
     for (const own of key === undefined ? this.#entries.keys() : [key]) {
       this.#entries.get(own)?.declared.withdraw();
       this.#entries.delete(own);
@@ -102,10 +138,10 @@ export class EphemeralEntries {
     const declared = this.#cluster.declare({
       what: this.#describe(key),
       restore: (signal) => this.#restore(entry, signal),
-      onEnd: (reason) => (reason ? this.#end(key, reason) : this.forget(key)),
+      onEnd: (reason) => (reason ? this.#end(key, reason) : this.#forget(key)),
     });
     const entry: OwnEntry = { ...request, calls, declared, stored };
-    this.forget(key);
+    this.#forget(key);
     this.#entries.set(key, entry);
     return entry;
   }
@@ -118,12 +154,23 @@ export class EphemeralEntries {
   }
 
   async #restore(entry: OwnEntry, signal: AbortSignal): Promise<void> {
-    const { key, options, stored, value } = entry;
+    const { key, options, value } = entry;
+    // The entry must not return just after a deletion that has found nothing. Later commands run in order.
+    while (this.#ownChanges.has(key) || this.#ownChanges.has(undefined))
+      await Promise.allSettled([this.#ownChanges.get(key), this.#ownChanges.get(undefined)]);
+    const { stored } = entry;
+    signal.throwIfAborted();
+    if (!stored && options.ttlMs !== undefined) {
+      const message = 'it does not return, because this cluster does not know the rest of its time to live';
+      return this.#end(key, new DecoraftError('SessionExpired', message));
+    }
     // Without a time limit: after an unknown outcome, the next attempt could take this entry for another client's.
     const calls = entry.calls.with({ signal, timeoutMs: MAX_TIMER_MS });
-    const restored = stored
-      ? await calls.restoreEphemeral(key, value, stored.id)
-      : (await calls.setEphemeral(key, value, options, IF_FREE))?.entry;
+    const restored = await this.#cluster.bypassFences(async () =>
+      stored
+        ? calls.restoreEphemeral(key, value, stored.id)
+        : (await calls.setEphemeral(key, value, options, IF_FREE))?.entry,
+    );
     if (signal.aborted) return;
     entry.stored = restored;
     if (restored) return void this.#follow(entry.calls, restored.session);
@@ -133,27 +180,54 @@ export class EphemeralEntries {
 
   /** Receives the ends that others cause, until the session ends. Never rejects. */
   async #follow(calls: Calls, session: number): Promise<void> {
-    if (this.#followedSession === session) return;
-    this.#followedSession = session;
-    const ends = calls.with({ signal: OUTLIVE_STREAM }).onEphemeralEnded(session);
+    if (this.#following?.session === session) return;
+    this.#stopFollowing();
+    const stop = new AbortController();
+    this.#following = { session, stop };
+    const ownCalls = calls.with({ signal: stop.signal });
+    const catchUp = () => this.#reportMissedEnds(ownCalls, session).catch(() => undefined);
     try {
-      for await (const end of ends) this.#handleEnd(end);
+      const subscription = await ownCalls.onEphemeralEnded(session, (end) => this.#handleEnd(end));
+      subscription.onGap(catchUp);
+      void catchUp();
+      await subscription.ended;
     } catch {
       // An end that is missed now is reported at the end of the session, when the entry does not return.
-      if (this.#followedSession === session) this.#followedSession = undefined;
+    }
+    if (this.#following?.stop === stop) this.#following = undefined;
+  }
+
+  #stopFollowing(): void {
+    this.#following?.stop.abort();
+    this.#following = undefined;
+  }
+
+  /** Reports the entries that have ended before the subscription was ready, or in one of its gaps. */
+  async #reportMissedEnds(calls: Calls, session: number): Promise<void> {
+    const names = Array.from(this.#entries.values()).flatMap(({ key, stored }) =>
+      stored?.session === session ? [{ key, id: stored.id }] : [],
+    );
+    for (let start = 0; start < names.length; start += MAX_ENTRIES_PER_QUERY) {
+      const ended = await calls.filterEndedEphemerals(names.slice(start, start + MAX_ENTRIES_PER_QUERY));
+      await Promise.allSettled(this.#ownChanges.values());
+      const reason = new DecoraftError(
+        'NotFound',
+        'it was deleted or replaced, or its time to live has ended',
+      );
+      for (const { id, key } of ended) if (this.#entries.get(key)?.stored?.id === id) this.#end(key, reason);
     }
   }
 
   #handleEnd({ id, key, reason }: EphemeralEnd): void {
     if (this.#entries.get(key)?.stored?.id !== id) return;
     // The application has requested an end by the time to live, so that needs no warning.
-    if (reason === 'expired' && this.#listeners.size === 0) return this.forget(key);
+    if (reason === 'expired' && this.#listeners.size === 0) return this.#forget(key);
     const message = reason === 'expired' ? 'its time to live has ended' : `another client has ${reason} it`;
     this.#end(key, new DecoraftError('NotFound', message));
   }
 
   #end(key: string, reason: DecoraftError): void {
-    this.forget(key);
+    this.#forget(key);
     if (this.#listeners.size === 0)
       this.#cluster.warn(`${this.#describe(key)} has ended; use onEphemeralEnded to handle that`, reason);
     // In microtasks, so that a listener that throws disturbs neither the others nor this object.

@@ -34,11 +34,15 @@ export interface EphemeralEntry {
   readonly session: number;
 }
 
-/** An ephemeral entry has ended while its session lives. */
-export interface EphemeralEnd {
+/** Tells an ephemeral entry from earlier and later ones with its key. */
+export interface EphemeralName {
   readonly key: string;
   /** See {@link EphemeralEntry.id}. */
   readonly id: number;
+}
+
+/** An ephemeral entry has ended while its session lives. */
+export interface EphemeralEnd extends EphemeralName {
   readonly reason: 'deleted' | 'expired' | 'replaced';
 }
 

@@ -29,6 +29,7 @@ import {
   describeEntry,
   type EphemeralEnd,
   type EphemeralEntry,
+  type EphemeralName,
   type KeyPage,
   type MapChange,
   type MapEntry,
@@ -261,6 +262,15 @@ export class ReplicatedMap extends StateMachine {
     this.store(key, { ...this.stored.get(key)!, expiry });
     this.lapsed.delete(id);
     return { id, session: this.context.session! };
+  }
+
+  /**
+   * For a client that may have missed events of `onEphemeralEnded`.
+   *
+   * @returns Those of the entries that no longer exist, and cannot be restored.
+   */
+  @qry filterEndedEphemerals(entries: readonly EphemeralName[]): EphemeralName[] {
+    return entries.filter(({ id, key }) => this.find(key)?.id !== id && !this.lapsed.has(id));
   }
 
   /** @returns The deleted value; `undefined` if there was no entry. */

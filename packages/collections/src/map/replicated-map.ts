@@ -251,8 +251,6 @@ export class ReplicatedMapClient<Value = Data> {
 
   /** @returns The deleted value; `undefined` if there was no entry. */
   delete(key: string): Promise<Value | undefined> {
-    // At once, so that the entry is not restored after this command.
-    this.#ephemeral?.forget(key);
     return this.#change(key, this.#calls.delete(key), always) as Promise<Value | undefined>;
   }
 
@@ -274,7 +272,6 @@ export class ReplicatedMapClient<Value = Data> {
 
   /** Removes all entries, with a notification for each. @returns The number of removed entries. */
   clear(): Promise<number> {
-    this.#ephemeral?.forget();
     return this.#change(undefined, this.#calls.clear(), always);
   }
 
@@ -343,11 +340,6 @@ export class ReplicatedMapClient<Value = Data> {
     return new PrefixSubscription(events, watcher);
   }
 
-  get #ephemeral(): EphemeralEntries | undefined {
-    const [cluster, name] = this.#arguments;
-    return EphemeralEntries.find(cluster, name);
-  }
-
   #setEphemeral(key: string, value: Value, { ttlMs }: SetOptions, condition?: SetCondition) {
     const [cluster, name, callOptions] = this.#arguments;
     const options = ttlMs === undefined ? {} : { ttlMs };
@@ -363,11 +355,7 @@ export class ReplicatedMapClient<Value = Data> {
     command: Promise<Result>,
     hasChanged: (result: Result) => boolean,
   ): Promise<Result> {
-    const ephemeral = this.#ephemeral;
-    if (!ephemeral) return command;
-    return command.then((result) => {
-      if (hasChanged(result)) ephemeral.forget(key);
-      return result;
-    });
+    const [cluster, name] = this.#arguments;
+    return EphemeralEntries.find(cluster, name)?.trackChange(key, command, hasChanged) ?? command;
   }
 }

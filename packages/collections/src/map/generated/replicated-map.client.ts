@@ -11,6 +11,7 @@ import type { Data } from '../../support/data.js';
 import type {
   EphemeralEnd,
   EphemeralEntry,
+  EphemeralName,
   KeyPage,
   MapChange,
   MapEntry,
@@ -200,6 +201,16 @@ export class ReplicatedMapClient extends MachineClient {
   }
 
   /**
+   * For a client that may have missed events of `onEphemeralEnded`.
+   *
+   * @returns Those of the entries that no longer exist, and cannot be restored.
+   * @see {@link ReplicatedMap.filterEndedEphemerals}
+   */
+  filterEndedEphemerals(entries: readonly EphemeralName[]): Promise<EphemeralName[]> {
+    return this.query('filterEndedEphemerals', [entries]);
+  }
+
+  /**
    * @returns The deleted value; `undefined` if there was no entry.
    * @see {@link ReplicatedMap.delete}
    */
@@ -259,7 +270,7 @@ export class ReplicatedMapClient extends MachineClient {
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     ReplicatedMapClient,
-    'get' | 'getEntry' | 'has' | 'size' | 'entriesPage' | 'keysPage'
+    'get' | 'getEntry' | 'has' | 'size' | 'entriesPage' | 'keysPage' | 'filterEndedEphemerals'
   > {
     return this.liveQueries({
       get: 'session',
@@ -268,6 +279,7 @@ export class ReplicatedMapClient extends MachineClient {
       size: 'session',
       entriesPage: 'session',
       keysPage: 'session',
+      filterEndedEphemerals: 'session',
     });
   }
 }

@@ -26,7 +26,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('ReplicatedMap', {
-    id: 'f735ded13883',
+    id: 'aceb39d0999d',
     fingerprint: {
       'command clear': '06cd634329fc',
       'command compareAndSet': '24dd2d8a8613',
@@ -50,7 +50,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
       'field version': '731e8a229f21',
       'field watches': '8dd1c3c9f35b',
       hooks: '07046c402e7f',
-      bundle: '4691deae9db2',
+      bundle: '3bb2fbce96ec',
     },
   }),
   isBuiltIn: true,
@@ -60,8 +60,8 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
-    '../map-index.ts': '3331525e',
-    '../replicated-map.machine.ts': '6ecf649b',
+    '../map-index.ts': 'c1a6e160',
+    '../replicated-map.machine.ts': '07c29eae',
   },
 });
 export type ReplicatedMap = Source;

@@ -19,6 +19,7 @@ cmd setIfVersion(key: string, version: number, value: Data, options?: SetOptions
 cmd setEphemeral(key: string, value: Data, options: { ttlMs?: number },
   condition?: SetCondition): { entry: EphemeralEntry; previous: Data | undefined } | undefined
 cmd restoreEphemeral(key: string, value: Data, id: number): EphemeralEntry | undefined
+qry filterEndedEphemerals(entries: EphemeralName[]): EphemeralName[]
 cmd delete(key: string): Data | undefined
 cmd deleteIfVersion(key: string, version: number): boolean
 cmd touch(key: string, ttlMs?: number): boolean
@@ -30,6 +31,7 @@ type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data
   undefined> | Map<Data, Data> | Set<Data>
 type EphemeralEnd = { key: string; id: number; reason: "deleted" | "expired" | "replaced" }
 type EphemeralEntry = { id: number; session: number }
+type EphemeralName = { key: string; id: number }
 type KeyPage = { keys: string[]; next?: string }
 type MapChange = { kind: "set"; key: string; value: Data; version: number } | { kind: "removed"; key: string;
   version: number; reason: RemovalReason }
