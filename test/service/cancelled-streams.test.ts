@@ -181,6 +181,17 @@ describe('a stream ends', () => {
     expect(counts).toEqual([1, 1, 1]);
   });
 
+  it('the stream of another service that it passes on', async () => {
+    const { backend, cancelMany, cluster, counter, countOpen, feed, inner } = await start();
+    inner.onFollow = () => counter.onChanged();
+    feed.onFollow = async function* () {
+      yield* new FeedClient(backend, 'inner').follow();
+    };
+    await cancelMany(3);
+    await cluster.pass(300);
+    expect([inner.runCount, countOpen()]).toEqual([3, 0]);
+  });
+
   it('a subscription that it opens after it was cancelled', async () => {
     const { cancelMany, cluster, counter, countOpen, feed, ping } = await start();
     const resume = createDeferred<void>();
@@ -283,9 +294,9 @@ describe('a cancelled stream', () => {
     async *'a live query with its own signal'({ counter }) {
       yield* counter.with({ signal }).live.current();
     },
-    async *'the stream of another service'({ backend, inner }) {
+    async *'the stream of another service with its own signal'({ backend, inner }) {
       inner.onFollow = () => createStuck();
-      yield* new FeedClient(backend, 'inner').follow();
+      yield* new FeedClient(backend, 'inner', { signal }).follow();
     },
     async *'a change of a connection'({ backend }) {
       yield* backend.statusChanges();

@@ -24,6 +24,7 @@ import { describeTimeLimit } from './connection/group-call.js';
 import type { ClientRequest } from './connection/interceptors.js';
 import type { NodeRouter, Route } from './connection/nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
+import { withStreamSignal } from './connection/stream-signal.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
 export type ServiceName = string | { readonly name: string; readonly id: number };
@@ -102,7 +103,8 @@ export class ServiceCalls implements ServiceCaller {
     );
   }
 
-  stream(call: ServiceCall, options: CallOptions = {}): AsyncIterable<unknown> {
+  stream(call: ServiceCall, ownOptions: CallOptions = {}): AsyncIterable<unknown> {
+    const options = withStreamSignal(ownOptions);
     const begin: ServiceStreamOptions['begin'] = (ended, endAtReset) =>
       this.#options.run(createRequest('stream', call, options), (request, resolvers, epoch) => {
         endAtReset(epoch.ended);
