@@ -155,6 +155,17 @@ describe('the leader of a group', () => {
     expect(await listMembers()).toMatchObject([{ id: 'bob' }]);
   });
 
+  it('never returns if it is removed while its generated ID has no record', async () => {
+    const leader = await startWorker();
+    leader.cutOff();
+    await cluster.pass(10_000);
+    expect(await listMembers()).toEqual([]);
+    await cluster.during(registry.leave(leader.member.id));
+    leader.heal();
+    await cluster.until('it has ended', () => leader.member.end === 'removed');
+    expect(await listMembers()).toEqual([]);
+  });
+
   it.each(['is cut off', 'lags'])(
     'has no successor too early if the group is deleted while it %s',
     async (how) => {

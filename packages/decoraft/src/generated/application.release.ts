@@ -4,15 +4,15 @@ import * as external0 from '../base/index.js';
 import * as external1 from '../protocol/index.js';
 import * as external2 from '../state-machine/index.js';
 import { read as release2_665f2fee396d } from '../releases/0002-665f2fee396d.release.js';
-import { read as release3_132d8391c832 } from '../releases/0003-132d8391c832.release.js';
+import { read as release5_6b41eabc26c6 } from '../releases/0005-6b41eabc26c6.release.js';
 import { read as part_2d1b8a505fd4 } from '../releases/parts/configuration-class.2d1b8a505fd4.release.js';
 import { read as part_26973b426c1e } from '../releases/parts/configuration-machine-ts.26973b426c1e.release.js';
 import { read as part_48419098857e } from '../releases/parts/master-class.48419098857e.release.js';
 import { read as part_6cf424d91f18 } from '../releases/parts/master-machine-ts.6cf424d91f18.release.js';
+import { read as part_35714e7d805f } from '../releases/parts/member-registry-class.35714e7d805f.release.js';
 import { read as part_b9cdaabe2477 } from '../releases/parts/member-registry-class.b9cdaabe2477.release.js';
-import { read as part_c36b6d2e0d91 } from '../releases/parts/member-registry-class.c36b6d2e0d91.release.js';
 import { read as part_63743cae366c } from '../releases/parts/member-registry-machine-ts.63743cae366c.release.js';
-import { read as part_97774ab1d68b } from '../releases/parts/member-registry-machine-ts.97774ab1d68b.release.js';
+import { read as part_8f21ead50ae4 } from '../releases/parts/member-registry-machine-ts.8f21ead50ae4.release.js';
 import { read as part_037216e09698 } from '../releases/parts/membership-state-ts.037216e09698.release.js';
 import { read as part_abd27cdb57c2 } from '../releases/parts/membership-state-ts.abd27cdb57c2.release.js';
 import { read as part_82ec3dfaca0b } from '../releases/parts/placement-table-class.82ec3dfaca0b.release.js';
@@ -26,8 +26,8 @@ import { Application } from '../state-machine/index.js';
 
 export const application: Application = new Application({
   name: 'decoraft',
-  id: '132d8391c832',
-  number: 3,
+  id: '6b41eabc26c6',
+  number: 5,
   externals: {
     '../base/index.js': external0,
     '../protocol/index.js': external1,
@@ -35,7 +35,7 @@ export const application: Application = new Application({
   },
   manifests: [
     release2_665f2fee396d,
-    release3_132d8391c832,
+    release5_6b41eabc26c6,
   ],
   parts: {
     '2d1b8a505fd4': part_2d1b8a505fd4,
@@ -51,9 +51,9 @@ export const application: Application = new Application({
     'b91a9127edab': part_b91a9127edab,
     '8632e2a1e2de': part_8632e2a1e2de,
     '878caee4f61a': part_878caee4f61a,
-    'c36b6d2e0d91': part_c36b6d2e0d91,
+    '35714e7d805f': part_35714e7d805f,
     '037216e09698': part_037216e09698,
     '8ca19fd37710': part_8ca19fd37710,
-    '97774ab1d68b': part_97774ab1d68b,
+    '8f21ead50ae4': part_8f21ead50ae4,
   },
 });

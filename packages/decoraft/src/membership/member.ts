@@ -19,6 +19,7 @@ import {
   type MemberIncarnation,
   type MembershipResponse,
 } from './records.js';
+import { rethrowWithAdvice } from './missing-membership.js';
 import { MemberRegistryClient } from './registry/generated/member-registry.client.js';
 
 /** Options of {@link Member.join}. */
@@ -177,7 +178,7 @@ export class Member extends EventEmitter<MemberEvents> {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const request: JoinRequest = { address, groups, metadata, timeoutMs, ...(id !== undefined && { id }) };
     const lease = new MemberLease(clock, timeoutMs);
-    const { response, sentAt } = await register(cluster, request, { lease, signal });
+    const { response, sentAt } = await register(cluster, request, { lease, signal }).catch(rethrowWithAdvice);
     if (response.kind !== 'joined') {
       const message = `member ${id}: a later process has joined under this ID; give each process an ID of its own`;
       throw new DecoraftError('AlreadyExists', message);
@@ -431,7 +432,8 @@ async function register(
   };
   for (;;) {
     const sentAt = lease.now();
-    const response = await pin.run(() => registry.join(request));
+    // A lost lock of this connection must not keep a member out.
+    const response = await pin.run(() => cluster.bypassFences(() => registry.join(request)));
     if (response.kind !== 'waiting') return { response, sentAt };
     request = { ...request, ...response.member };
     await cluster.trackWait(`the end of the lease of member ${request.id}`, waitUntilFree(response.member));

@@ -21,6 +21,7 @@ import {
   type MembershipChanges,
   type MembershipView,
 } from './records.js';
+import { rethrowWithAdvice } from './missing-membership.js';
 import { MemberRegistryClient } from './registry/generated/member-registry.client.js';
 import {
   applyChange,
@@ -58,6 +59,7 @@ export class Observer {
   #versionWaiters: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
   #watcher: ResumingWatcher<MembershipChanges> | undefined;
   readonly #currentListeners = new Listeners<[boolean]>();
+  #wasCurrent = false;
   readonly #ending: Ending;
   /** The cluster from which the copy was loaded; `undefined` before that. */
   #clusterId: number | undefined;
@@ -88,7 +90,8 @@ export class Observer {
       apply: (changes) => observer.#apply(changes),
       onCurrentChanged: () => observer.#handleCurrentChanged(),
       onEnd: (reason) => observer.#end(reason),
-    });
+    }).catch(rethrowWithAdvice);
+    observer.#wasCurrent = observer.isCurrent;
     cluster.on('reset', observer.#handleReset);
     try {
       if (!observer.isCurrent) await observer.reached(0);
@@ -318,8 +321,14 @@ export class Observer {
   #handleCurrentChanged(): void {
     if (this.#isClosed) return;
     if (this.isCurrent) this.#reportMissedChanges();
-    this.#currentListeners.emit(this.isCurrent);
+    this.#reportCurrent();
     this.#resolveWaiters();
+  }
+
+  #reportCurrent(): void {
+    if (this.#wasCurrent === this.isCurrent) return;
+    this.#wasCurrent = this.isCurrent;
+    this.#currentListeners.emit(this.#wasCurrent);
   }
 
   /** A version of the former cluster may never be reached, and means something else in the next one. */
@@ -334,7 +343,7 @@ export class Observer {
     for (const stream of this.#streams) stream.end(reason);
     this.#rejectWaiters(reason ?? createClosedError());
     this.#ending.report(reason);
-    this.#currentListeners.emit(false);
+    this.#reportCurrent();
   }
 
   #rejectWaiters(error: DecoraftError): void {

@@ -101,11 +101,13 @@ export class MemberRegistry extends StateMachine {
    */
   @cmd leave(id: string, incarnation?: number): MembershipResponse {
     const member = this.state.members.get(id);
-    const isCurrent = member && (incarnation === undefined || member.incarnation === incarnation);
-    if (!isCurrent) return { version: this.state.version, changed: false };
-    revoke(this.state, this.revocations, id, { below: member.incarnation + 1, reason: 'removed' });
-    if (!member.isOnline) this.transact((transaction) => decisions.leave(transaction, id));
-    return { version: this.state.version, changed: true };
+    // A member with a generated ID has no record while it is cut off, and would return.
+    const current = member?.incarnation ?? parseGeneratedId(id);
+    if (current === undefined || current > this.lastIncarnation || current !== (incarnation ?? current))
+      return { version: this.state.version, changed: false };
+    revoke(this.state, this.revocations, id, { below: current + 1, reason: 'removed' });
+    if (member && !member.isOnline) this.transact((transaction) => decisions.leave(transaction, id));
+    return { version: this.state.version, changed: member !== undefined };
   }
 
   /**
@@ -324,6 +326,12 @@ export class MemberRegistry extends StateMachine {
 
 function generateId(incarnation: number): string {
   return `member-${incarnation}`;
+}
+
+/** Returns the incarnation for which an ID was generated; `undefined` for any other ID. */
+function parseGeneratedId(id: string): number | undefined {
+  const digits = /^member-(\d+)$/.exec(id)?.[1];
+  return digits === undefined ? undefined : Number(digits);
 }
 
 function hasGeneratedId({ id, incarnation }: MemberIncarnation): boolean {
