@@ -491,13 +491,16 @@ describe('the console in Chromium', () => {
 
     await press('Escape', '5');
     await see(/ada 30 s 0 0.*console.*No subscriptions/);
-    await leases.onExpired('printer', () => undefined);
+    const stop = await leases.onExpired('printer', () => undefined);
+    const gap = new Promise((resolve) => stop.onGap(resolve));
     await see(/ada 30 s 1 0.*leases.onExpired 1/);
     await fill('[aria-label=Principal]', 'ada');
     await press('Enter');
     await see('End its sessions');
     await click('.toolbar .bad');
     await click('dialog .primary');
+    expect(await gap).toMatchObject({ code: 'SessionExpired' });
+    await stop();
     await see('No subscriptions');
     await press('Escape');
     await press('6');

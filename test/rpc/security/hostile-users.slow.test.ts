@@ -135,7 +135,7 @@ describe('a user may call', () => {
     await new ReplicatedMapClient(backend, 'map', PATIENT).set('sid', 'ada');
     const map = new ReplicatedMapClient((await signIn('mallory')).client, 'map', PATIENT);
     await expect(map.set('sid', 'mallory')).rejects.toThrow("write @cmd({ roles: ['ROLE'] })");
-    await expect(map.get('sid')).rejects.toThrow("pass roles: { 'map.get': ['ROLE'] } to startNode");
+    await expect(map.get('sid')).rejects.toThrow("set the node's option roles: { 'map.get': ['ROLE'] }");
   });
 
   it('what the option roles allows: a method before its declaration, a machine after it', async () => {

@@ -135,8 +135,8 @@ it.each([
     for await (const letter of new GreeterClient(proxied, 'greeter').echo(letters())) received.push(letter);
   };
   await expect(cluster.during(read())).rejects.toMatchObject({
-    code: 'Unavailable',
-    message: expect.stringContaining('a proxy that loses messages'),
+    code: 'Indeterminate',
+    cause: { code: 'Unavailable', message: expect.stringContaining('a proxy that loses messages') },
   });
   expect(received).toEqual(['x']);
 });

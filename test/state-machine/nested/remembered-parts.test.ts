@@ -96,7 +96,7 @@ describe('access', () => {
       probes.replica.rows.close();
       return at('a', isNegative);
     });
-    expect(probes.view(readValue).read()).toBe('Unavailable');
+    expect(() => probes.view(readValue).read()).toThrow(expect.objectContaining({ code: 'Unavailable' }));
   });
 
   it('is checked at each level of a current result, also after a remembered refusal', () => {

@@ -89,7 +89,7 @@ export function resolveRoles(
 function describeUndeclaredRoles({ kind, method, target }: CallName): string {
   return (
     `it declares no roles, so it is for the secret and the role decoraft:admin. If users should call it, write ` +
-    `@${kind}({ roles: ['ROLE'] }), or pass roles: { '${target}.${method}': ['ROLE'] } to startNode; ` +
+    `@${kind}({ roles: ['ROLE'] }), or set the node's option roles: { '${target}.${method}': ['ROLE'] }; ` +
     `the role '*' means every user`
   );
 }

@@ -217,8 +217,8 @@ function unreadable(directory: string, error: unknown): Inspection {
 }
 
 const UNFINISHED_FILE = /\.tmp$/;
-/** Written by `sandbox/record-files.ts`, which this layer may not import. */
-const SANDBOX_FILES = ['faults', 'running-call'];
+/** Written by `sandbox/record-files.ts` and `project/compiled.ts`, which this layer may not import. */
+const FILES_OF_OTHER_LAYERS = ['faults', 'running-call', 'compiled-code'];
 
 /** A single pass over a directory. */
 class Inspector {
@@ -395,7 +395,7 @@ function getOwner({ owner, salt }: Metadata): InspectedDirectory['owner'] {
 function isKnown(name: string): boolean {
   return (
     isDataFile(name) ||
-    [METADATA_FILE, LOCK_FILE, ROWS_DIRECTORY, ...SANDBOX_FILES].includes(name) ||
+    [METADATA_FILE, LOCK_FILE, ROWS_DIRECTORY, ...FILES_OF_OTHER_LAYERS].includes(name) ||
     UNFINISHED_FILE.test(name)
   );
 }
