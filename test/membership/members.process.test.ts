@@ -119,8 +119,9 @@ describe('members of a cluster', { tags: 'long' }, () => {
   it('are rejected by name if the nodes have no membership', async () => {
     const peers = await freePeers(['a']);
     const node = later(await startNode({ id: 'a', dataDir: ':memory:', peers, machines: {} }));
-    await expect(join([node])).rejects.toMatchObject({ code: 'NotFound' });
-    await expect(Observer.open(await client([node]))).rejects.toMatchObject({ code: 'NotFound' });
+    const missing = { code: 'NotFound', message: expect.stringContaining('call Membership.attach') };
+    await expect(join([node])).rejects.toMatchObject(missing);
+    await expect(Observer.open(await client([node]))).rejects.toMatchObject(missing);
   });
 });
 

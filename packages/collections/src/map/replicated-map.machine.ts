@@ -267,7 +267,7 @@ export class ReplicatedMap extends StateMachine {
   /**
    * For a client that may have missed events of `onEphemeralEnded`.
    *
-   * @returns Those of the entries that no longer exist, and cannot be restored.
+   * @returns The given entries that no longer exist, and cannot be restored.
    */
   @qry filterEndedEphemerals(entries: readonly EphemeralName[]): EphemeralName[] {
     return entries.filter(({ id, key }) => this.find(key)?.id !== id && !this.lapsed.has(id));

@@ -86,7 +86,7 @@ export class HeldResource {
   }
 
   #abort(reason: unknown): void {
-    this.#fence.raise(reason);
+    this.fence(reason);
     this.#lost.abort(reason);
   }
 

@@ -83,22 +83,22 @@ export class Observer {
    */
   static async open(cluster: Cluster): Promise<Observer> {
     const observer = new Observer(cluster);
-    observer.#watcher = await ResumingWatcher.open(cluster, {
-      what: 'the observer of the membership',
-      subscribe: (options) => observer.#registry.with(options).onChanges(),
-      load: () => observer.#load(),
-      apply: (changes) => observer.#apply(changes),
-      onCurrentChanged: () => observer.#handleCurrentChanged(),
-      onEnd: (reason) => observer.#end(reason),
-    }).catch(rethrowWithAdvice);
-    observer.#wasCurrent = observer.isCurrent;
-    cluster.on('reset', observer.#handleReset);
     try {
+      observer.#watcher = await ResumingWatcher.open(cluster, {
+        what: 'the observer of the membership',
+        subscribe: (options) => observer.#registry.with(options).onChanges(),
+        load: () => observer.#load(),
+        apply: (changes) => observer.#apply(changes),
+        onCurrentChanged: () => observer.#handleCurrentChanged(),
+        onEnd: (reason) => observer.#end(reason),
+      });
+      observer.#wasCurrent = observer.isCurrent;
+      cluster.on('reset', observer.#handleReset);
       if (!observer.isCurrent) await observer.reached(0);
       return observer;
     } catch (thrown) {
       await observer.close();
-      throw thrown;
+      return rethrowWithAdvice(thrown);
     }
   }
 

@@ -54,8 +54,8 @@ export const MEMBERS: readonly Mutation[] = [
     title: 'is only removed by another process',
     focus: 'rivals',
     file: REGISTRY,
-    find: 'if (!member.isOnline) this.transact(',
-    replace: 'this.transact(',
+    find: 'if (member && !member.isOnline) this.transact(',
+    replace: 'if (member) this.transact(',
   },
   {
     name: 'members: a removed member stays in the list',

@@ -203,7 +203,7 @@ export class ReplicatedMapClient extends MachineClient {
   /**
    * For a client that may have missed events of `onEphemeralEnded`.
    *
-   * @returns Those of the entries that no longer exist, and cannot be restored.
+   * @returns The given entries that no longer exist, and cannot be restored.
    * @see {@link ReplicatedMap.filterEndedEphemerals}
    */
   filterEndedEphemerals(entries: readonly EphemeralName[]): Promise<EphemeralName[]> {
