@@ -31,6 +31,21 @@ it('a callback reports a gap once, before the next event, and a query from there
   expect([statuses.slice(-2), world.warnings]).toEqual([['resuming', 'live'], []]);
 });
 
+it('a callback receives the events of one message in one turn, so that no reply overtakes them', async () => {
+  const { own, world } = await start();
+  const order: string[] = [];
+  await world.run(
+    new NotesClient(own, 'notes').onAdded((text) => {
+      order.push(text);
+      if (text === 'a') queueMicrotask(() => order.push('next turn'));
+    }),
+  );
+  const notes = new NotesClient(world.other, 'notes');
+  await world.whileOffline(() => world.run(Promise.all(['a', 'b', 'c'].map((text) => notes.add(text)))));
+  await world.pass(2_000);
+  expect(order).toEqual(['a', 'b', 'c', 'next turn']);
+});
+
 it('a gap without a listener is printed', async () => {
   const print = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
   const { add, received, world } = await start({ logger: undefined as never });

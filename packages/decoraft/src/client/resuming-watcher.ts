@@ -2,7 +2,7 @@ import { DecoraftError, MAX_INT32, onAbort, runOutsideStream } from '../base/ind
 import type { Cluster } from './cluster.js';
 import type { CallOptions } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
-import type { Subscription } from './events/subscription.js';
+import { ClientSubscription, type Subscription } from './events/subscription.js';
 import type { Declared } from './restorer.js';
 
 /** Events that a client follows for longer than one subscription lasts. */
@@ -112,7 +112,9 @@ export class ResumingWatcher<Event> {
     this.#reportCurrent();
     let failure: unknown;
     try {
-      for await (const event of events) if (!this.#isClosed) this.#state.apply(event);
+      if (events instanceof ClientSubscription)
+        await events.deliverTo((event) => this.#state.apply(event as Event));
+      else for await (const event of events) if (!this.#isClosed) this.#state.apply(event);
     } catch (thrown) {
       failure = thrown;
     }

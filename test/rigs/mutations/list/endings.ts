@@ -17,6 +17,14 @@ export const ENDINGS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a callback takes a turn for each event',
+    test: CALLBACKS_TEST,
+    title: 'in one turn',
+    file: `${CLIENT}/resuming-watcher.ts`,
+    find: 'if (events instanceof ClientSubscription)',
+    replace: 'if (events instanceof ClientSubscription && this.#isClosed)',
+  },
+  {
     name: 'a gap without a listener is silent',
     test: CALLBACKS_TEST,
     title: 'is printed',

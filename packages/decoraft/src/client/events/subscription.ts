@@ -297,6 +297,25 @@ export class ClientSubscription implements Subscription<unknown> {
   }
 
   /**
+   * Like a loop, but calls `listener` with all events that have arrived together in one turn. So they are not
+   * overtaken by the result of a later call.
+   */
+  async deliverTo(listener: (value: unknown) => void): Promise<void> {
+    try {
+      while (await this.#waitForEvent()) {
+        for (let next = this.#take(); next; next = this.#take()) {
+          listener(next.value());
+          this.#consume(next);
+        }
+      }
+      if (this.#aborted) throw this.#aborted.reason;
+      if (this.#end?.error) throw this.#end.error;
+    } finally {
+      await this.close();
+    }
+  }
+
+  /**
    * Waits for an event; false at the end. Events received before an error are delivered before it, but not
    * after the owner closed the subscription.
    */
