@@ -418,7 +418,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
   },
   'the hook for events': {
     covers: ['useEvent'],
-    // A mounted component subscribes anew for the next user, so that is not a gap.
+    // A mounted component subscribes again for the next user, so that is not a gap.
     outcomes: ['gap', 'gap', 'works', 'gap', 'works'],
     open(own, world) {
       const notes = new NotesClient(own, 'notes');

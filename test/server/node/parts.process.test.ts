@@ -33,8 +33,7 @@ it('a fatal error without a listener ends the process', () => {
         return durableStorage('data').open(options);
       };
       await new RaftService({ server, storage: { open }, id: 'a' }).bootstrap({ a: server.address });
-      onDamage(new DecoraftError('DiskFailed', 'the platter has cracked'));
-      setTimeout(() => process.exit(0), 5_000);`,
+      onDamage(new DecoraftError('DiskFailed', 'the platter has cracked'));`,
   });
   expect(run('node.js')).toMatchObject({
     status: 1,
