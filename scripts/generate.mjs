@@ -1,9 +1,10 @@
 /**
- * Runs `decoraft generate` with the given flags for the whole repository. Each package of machines has a lock
- * and releases of its own. The classes of tests, benchmarks and examples are locked in `test/decoraft.lock.json`.
+ * Runs `decoraft generate` with the given flags for the whole repository. Each package of machines, each example
+ * and each benchmark has a lock and releases of its own. The classes of tests are locked in `test/decoraft.lock.json`.
  */
 import { run } from '@decoraft/cli';
 import { join } from 'node:path';
+import { generateExamples } from './examples.mjs';
 import { ROOT } from './workspace.mjs';
 
 /** Two builds of an application with real releases. */
@@ -12,20 +13,9 @@ const sourcesByDirectory = {
   'packages/decoraft': ['src'],
   'packages/collections': ['src'],
   'packages/better-auth': ['src'],
-  test: [
-    '.',
-    `!${LEDGER}`,
-    '../bench/application',
-    '../bench/online',
-    '../bench/rpc',
-    '../bench/state',
-    '../examples/!(scheduler|shop)/src',
-  ],
+  test: ['.', `!${LEDGER}`],
   [`test/${LEDGER}/v1`]: ['.'],
   [`test/${LEDGER}/v2`]: ['.'],
-  // Separate projects, because their own scripts run the generator, which writes a lock there.
-  'examples/scheduler': ['src'],
-  'examples/shop': ['src'],
 };
 
 for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
@@ -41,3 +31,4 @@ for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
   });
   if (exitCode !== 0) process.exitCode = exitCode;
 }
+await generateExamples(process.argv.slice(2));

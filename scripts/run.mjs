@@ -21,7 +21,7 @@ const scripts = {
   'test:long': ['node scripts/test-long.mjs'],
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],
-  screenshots: ['tsx test/support/shop-drafts.ts', 'node --import tsx scripts/screenshots.mjs'],
+  screenshots: ['node --import tsx scripts/screenshots.mjs'],
   swarm: ['node --import tsx scripts/swarm.mjs'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/rigs/parity/main.mjs'],
   stacks: ['node --import tsx --test-reporter=spec test/rigs/stacks/main.mjs'],

@@ -16,7 +16,6 @@ import { ProcessCluster } from '../support/process-cluster.js';
 import { bundle } from '../web/bundle.js';
 import { chromiumFor, Page } from '../web/chromium.js';
 import { PageServer } from '../web/page-server.js';
-import '../support/shop-drafts.js';
 
 const TUTORIAL = 'docs/guide/shop.md';
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));

@@ -13,7 +13,6 @@ import {
   Show,
 } from '../../examples/shop/src/generated/operations.js';
 import { FakeProvider } from '../../examples/shop/src/payment-server.js';
-import '../support/shop-drafts.js';
 
 const OPERATOR = { id: 'root', roles: ['decoraft:admin'] };
 const ADA = { id: 'ada', roles: [] };

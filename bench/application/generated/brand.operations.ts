@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Brand as Source } from '../market.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './brand.table.js';
 
 export const Brand: typeof Source = defineOperations(Source, TABLE, {
@@ -13,16 +14,16 @@ export const Brand: typeof Source = defineOperations(Source, TABLE, {
       Review: '{ reviewer: string; text: string }',
     },
   },
-  code: {
-    id: '795475b5d5fa',
-    release: 1,
+  ...application.getFacts('Brand', {
+    id: '7cec6b7e67fc',
     fingerprint: {
       'command addReviews': '0556575753ae',
       'field reviews': '656ded840e53',
       hooks: 'd08928d98354',
       'table reviews.reviewer': '9f88d6ff907d',
+      bundle: '7006c5ad1117',
     },
-  },
+  }),
   sources: {
     '../market.machine.ts': '873131b2',
   },

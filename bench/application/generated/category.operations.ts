@@ -2,18 +2,19 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Category as Source } from '../category.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './category.table.js';
 
 export const Category: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: 'db4ca6510ce3',
-    release: 1,
+  ...application.getFacts('Category', {
+    id: 'b1a225b3dac4',
     fingerprint: {
       hooks: 'd08928d98354',
       'reads Listing.byCategory': 'true',
       'reads Member.getProfile': 'true',
+      bundle: '329d9e4db59f',
     },
-  },
+  }),
   receiverNames: [
     'listings',
     'members',

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Listing as Source } from '../market.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './listing.table.js';
 
 export const Listing: typeof Source = defineOperations(Source, TABLE, {
@@ -13,9 +14,8 @@ export const Listing: typeof Source = defineOperations(Source, TABLE, {
       Offer: '{ category: string; seller: string; price: number; title: string; description: string }',
     },
   },
-  code: {
-    id: 'e37bdf73c003',
-    release: 1,
+  ...application.getFacts('Listing', {
+    id: '5af8d1d9333b',
     fingerprint: {
       'command publish': '24d20a1a72ba',
       'command setPrice': 'ee9b00cbd2ce',
@@ -23,8 +23,9 @@ export const Listing: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byCategory': '6ecd310ff1c5',
       'index bySeller': 'bc450b62ca5c',
+      bundle: '5af2a8c21dbe',
     },
-  },
+  }),
   sources: {
     '../market.machine.ts': '873131b2',
   },

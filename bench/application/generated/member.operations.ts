@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Member as Source } from '../market.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './member.table.js';
 
 export const Member: typeof Source = defineOperations(Source, TABLE, {
@@ -15,9 +16,8 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       Profile: '{ name: string; credits: number }',
     },
   },
-  code: {
-    id: '77a75f8739d6',
-    release: 1,
+  ...application.getFacts('Member', {
+    id: '2016cd52c3db',
     fingerprint: {
       'command addPayment': '8cc167bb6edd',
       'command pay': 'cbe4f8bfdf42',
@@ -26,8 +26,9 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       'field profile': '8d0c96068761',
       hooks: 'd08928d98354',
       'calls Member.addPayment': 'true',
+      bundle: '8c4c54d8cd3a',
     },
-  },
+  }),
   receiverNames: [
     'members',
   ],

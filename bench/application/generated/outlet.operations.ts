@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Outlet as Source } from '../market.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './outlet.table.js';
 
 export const Outlet: typeof Source = defineOperations(Source, TABLE, {
@@ -15,9 +16,8 @@ export const Outlet: typeof Source = defineOperations(Source, TABLE, {
       Product: '{ number: number; label: string; price: number; units: number }',
     },
   },
-  code: {
-    id: '9772435971ae',
-    release: 1,
+  ...application.getFacts('Outlet', {
+    id: '1df4710d7ab1',
     fingerprint: {
       'command addProducts': 'e1f711a67386',
       'command sell': '5c0d08fe2f4a',
@@ -25,8 +25,9 @@ export const Outlet: typeof Source = defineOperations(Source, TABLE, {
       'field sales': '02d9d3d3dac6',
       'field soldPrices': '02d9d3d3dac6',
       hooks: 'd08928d98354',
+      bundle: 'f558a5c85ff7',
     },
-  },
+  }),
   sources: {
     '../market.machine.ts': '873131b2',
   },

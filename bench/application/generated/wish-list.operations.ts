@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { WishList as Source } from '../market.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './wish-list.table.js';
 
 export const WishList: typeof Source = defineOperations(Source, TABLE, {
@@ -13,16 +14,16 @@ export const WishList: typeof Source = defineOperations(Source, TABLE, {
       Wish: '{ position: number; label: string; quantity: number }',
     },
   },
-  code: {
-    id: 'caaa6d5da7f3',
-    release: 1,
+  ...application.getFacts('WishList', {
+    id: 'dba23f6eb5fe',
     fingerprint: {
       'command addWishes': 'cf44d9b3d760',
       'command setQuantity': '67ef2cf43f5d',
       'field wishes': '17b5f9153100',
       hooks: 'd08928d98354',
+      bundle: '345d7cac994f',
     },
-  },
+  }),
   sources: {
     '../market.machine.ts': '873131b2',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Chore as Source } from '../chores.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './chore.table.js';
 
 export const Chore: typeof Source = defineOperations(Source, TABLE, {
@@ -12,9 +13,8 @@ export const Chore: typeof Source = defineOperations(Source, TABLE, {
       stamp: 'number',
     },
   },
-  code: {
-    id: '02eca838bd23',
-    release: 1,
+  ...application.getFacts('Chore', {
+    id: '9c385fd2b906',
     fingerprint: {
       access: 'd2e389fd4c98',
       'command write': '8d9b46fb3499',
@@ -25,8 +25,9 @@ export const Chore: typeof Source = defineOperations(Source, TABLE, {
       'index bySquad': 'c40c987724c5',
       'calls Squad.has': 'true',
       'reads Teammate.getName': 'true',
+      bundle: '2793a30db4fa',
     },
-  },
+  }),
   receiverNames: [
     'squads',
     'teammates',

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Squad as Source } from '../chores.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './squad.table.js';
 
 export const Squad: typeof Source = defineOperations(Source, TABLE, {
@@ -10,9 +11,8 @@ export const Squad: typeof Source = defineOperations(Source, TABLE, {
       members: 'Set<string>',
     },
   },
-  code: {
-    id: '0ced55d3ae10',
-    release: 1,
+  ...application.getFacts('Squad', {
+    id: 'e5b419ce64ee',
     fingerprint: {
       access: 'e281d1e6a23f',
       'command setMembers': '2cfa5d8c26b9',
@@ -20,8 +20,9 @@ export const Squad: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'abf249ce5e62',
       'reads Chore.bySquad': 'true',
       'reads Chore.read': 'true',
+      bundle: '59492016f77e',
     },
-  },
+  }),
   receiverNames: [
     'chores',
   ],

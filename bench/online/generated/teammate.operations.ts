@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Teammate as Source } from '../chores.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './teammate.table.js';
 
 export const Teammate: typeof Source = defineOperations(Source, TABLE, {
@@ -10,16 +11,16 @@ export const Teammate: typeof Source = defineOperations(Source, TABLE, {
       name: 'string',
     },
   },
-  code: {
-    id: '4599949a4230',
-    release: 1,
+  ...application.getFacts('Teammate', {
+    id: '392b75ac3b7c',
     fingerprint: {
       access: 'ab84194aa127',
       'command rename': 'b0270c0a5a24',
       'field name': 'b133ce779030',
       hooks: '46e81a0da131',
+      bundle: '99b0ef391104',
     },
-  },
+  }),
   sources: {
     '../chores.machine.ts': '1b93f268',
   },

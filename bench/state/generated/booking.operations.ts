@@ -2,12 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Booking as Source } from '../checkout.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: 'bc2d4fd81c60',
-    release: 1,
+  ...application.getFacts('Booking', {
+    id: '79e80511d6c0',
     fingerprint: {
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
@@ -21,8 +21,9 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
+      bundle: '7e5b6f4dc55a',
     },
-  },
+  }),
   sources: {
     '../checkout.machine.ts': '1d01a184',
   },

@@ -2,12 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Bulk as Source } from '../checkout.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './bulk.table.js';
 
 export const Bulk: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: 'a77a7b8ddd85',
-    release: 1,
+  ...application.getFacts('Bulk', {
+    id: 'f3dd4e7884bb',
     fingerprint: {
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
@@ -21,8 +21,9 @@ export const Bulk: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
+      bundle: '8fb46468a198',
     },
-  },
+  }),
   sources: {
     '../checkout.machine.ts': '1d01a184',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Customers as Source } from '../records.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './customers.table.js';
 
 export const Customers: typeof Source = defineOperations(Source, TABLE, {
@@ -13,17 +14,17 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
       Customer: '{ id: string; email: string; balance: number; address: { street: string; city: string; zip: string } }',
     },
   },
-  code: {
-    id: '514fdc786176',
-    release: 1,
+  ...application.getFacts('Customers', {
+    id: 'bfe491927228',
     fingerprint: {
       'command credit': '2cba588d8b05',
       'command put': '2b4c67125fa0',
       'command remove': '1360edfaaa23',
       'field byId': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
+      bundle: '7ebf6dfc47e9',
     },
-  },
+  }),
   sources: {
     '../records.machine.ts': '88cc20bf',
   },

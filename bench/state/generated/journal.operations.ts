@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Journal as Source } from '../records.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './journal.table.js';
 
 export const Journal: typeof Source = defineOperations(Source, TABLE, {
@@ -10,17 +11,17 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
       lines: '{ $table: Map<number, { author: string; text: string }> }',
     },
   },
-  code: {
-    id: 'e26a3276cafc',
-    release: 1,
+  ...application.getFacts('Journal', {
+    id: '07e0fbba2678',
     fingerprint: {
       'command append': 'bab2173f51b2',
       'command clear': '41bca34d32f8',
       'field lines': '8bd4494fafc0',
       hooks: 'd08928d98354',
       'table lines.author': '54e57804cfdc',
+      bundle: '36a2b5b7dff9',
     },
-  },
+  }),
   sources: {
     '../records.machine.ts': '88cc20bf',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { LinedNote as Source } from '../records.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './lined-note.table.js';
 
 export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
@@ -11,17 +12,17 @@ export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
       views: 'number',
     },
   },
-  code: {
-    id: '8666200163a0',
-    release: 1,
+  ...application.getFacts('LinedNote', {
+    id: '2d7071d220d0',
     fingerprint: {
       'command view': 'e7a6d87e94e5',
       'command write': 'f30247db1f87',
       'field lines': '17b5f9153100',
       'field views': '731e8a229f21',
       hooks: 'd08928d98354',
+      bundle: '3dea585d95be',
     },
-  },
+  }),
   sources: {
     '../records.machine.ts': '88cc20bf',
   },

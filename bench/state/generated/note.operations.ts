@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Note as Source } from '../records.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './note.table.js';
 
 export const Note: typeof Source = defineOperations(Source, TABLE, {
@@ -11,17 +12,17 @@ export const Note: typeof Source = defineOperations(Source, TABLE, {
       views: 'number',
     },
   },
-  code: {
-    id: 'e3a541d76cc4',
-    release: 1,
+  ...application.getFacts('Note', {
+    id: '392117b88e65',
     fingerprint: {
       'command view': 'e7a6d87e94e5',
       'command write': 'dbc9fa8e9cae',
       'field text': 'b133ce779030',
       'field views': '731e8a229f21',
       hooks: 'd08928d98354',
+      bundle: '89a054c851b4',
     },
-  },
+  }),
   sources: {
     '../records.machine.ts': '88cc20bf',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Purchase as Source } from '../records.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './purchase.table.js';
 
 export const Purchase: typeof Source = defineOperations(Source, TABLE, {
@@ -11,17 +12,17 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
       number: 'number',
     },
   },
-  code: {
-    id: 'c59cd4814103',
-    release: 1,
+  ...application.getFacts('Purchase', {
+    id: '453414833d77',
     fingerprint: {
       'command set': '0e46fca94762',
       'field number': '731e8a229f21',
       'field status': 'cb6adb48465f',
       hooks: 'd08928d98354',
       'index byStatus': '5922cd486271',
+      bundle: '0f7cbf7eaf96',
     },
-  },
+  }),
   sources: {
     '../records.machine.ts': '88cc20bf',
   },

@@ -2,12 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Reminder as Source } from '../checkout.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './reminder.table.js';
 
 export const Reminder: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: '60137e41050c',
-    release: 1,
+  ...application.getFacts('Reminder', {
+    id: '735db40b30e1',
     fingerprint: {
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
@@ -21,8 +21,9 @@ export const Reminder: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
+      bundle: '42b5ed3661bb',
     },
-  },
+  }),
   sources: {
     '../checkout.machine.ts': '1d01a184',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Venue as Source } from '../checkout.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './venue.table.js';
 
 export const Venue: typeof Source = defineOperations(Source, TABLE, {
@@ -10,16 +11,16 @@ export const Venue: typeof Source = defineOperations(Source, TABLE, {
       held: 'number',
     },
   },
-  code: {
-    id: '9909d99697e9',
-    release: 1,
+  ...application.getFacts('Venue', {
+    id: '650d4927a27a',
     fingerprint: {
       'command reserve': 'f23040c2bea5',
       'command sell': '1eb91b031de7',
       'field held': '731e8a229f21',
       hooks: 'd08928d98354',
+      bundle: 'dea032652fa4',
     },
-  },
+  }),
   sources: {
     '../checkout.machine.ts': '1d01a184',
   },

@@ -3,6 +3,7 @@
 import { defineOperations } from 'decoraft/generated/server';
 import { Agent as Source } from '../agent.machine.js';
 import { TABLE } from './agent.table.js';
+import { application } from './application.release.js';
 
 export const Agent: typeof Source = defineOperations(Source, TABLE, {
   state: {
@@ -11,9 +12,8 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
       draft: '{ id: string; text: string } | undefined',
     },
   },
-  code: {
-    id: '3748f614be84',
-    release: 1,
+  ...application.getFacts('Agent', {
+    id: 'ce60fff23724',
     fingerprint: {
       access: 'ab84194aa127',
       'command $advance': '33ea8a78f520',
@@ -31,8 +31,9 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
+      bundle: 'a1fbddbb34b3',
     },
-  },
+  }),
   sources: {
     '../agent.machine.ts': '3b9fcf68',
   },

@@ -2,12 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Reader as Source } from '../agent.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './reader.table.js';
 
 export const Reader: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: 'cf1c73e7b4be',
-    release: 1,
+  ...application.getFacts('Reader', {
+    id: 'fa328e025016',
     fingerprint: {
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
@@ -21,8 +21,9 @@ export const Reader: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '682b3399e612',
       'index $running': '682b3399e612',
       'index byState': '682b3399e612',
+      bundle: '449eb2d32e83',
     },
-  },
+  }),
   sources: {
     '../agent.machine.ts': '3b9fcf68',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Counter as Source } from '../counter.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
@@ -10,15 +11,15 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       value: 'number',
     },
   },
-  code: {
-    id: 'c038945ef5bd',
-    release: 1,
+  ...application.getFacts('Counter', {
+    id: '3a67c83d7d3e',
     fingerprint: {
       'command add': 'f9c6f5abc145',
       'field value': '731e8a229f21',
       hooks: 'd08928d98354',
+      bundle: '4182e2d892ad',
     },
-  },
+  }),
   sources: {
     '../counter.machine.ts': '43d1c0d7',
   },

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { KeyValue as Source } from '../key-value.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './key-value.table.js';
 
 export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
@@ -10,15 +11,15 @@ export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
       entries: 'Map<string, string>',
     },
   },
-  code: {
-    id: 'ea667eab853b',
-    release: 1,
+  ...application.getFacts('KeyValue', {
+    id: 'b6cc6cff85e9',
     fingerprint: {
       'command set': '62f477fdc478',
       'field entries': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
+      bundle: 'e1cc33d0eb91',
     },
-  },
+  }),
   sources: {
     '../key-value.machine.ts': 'e825e6fd',
   },

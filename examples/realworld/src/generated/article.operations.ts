@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Article as Source } from '../article.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './article.table.js';
 
 export const Article: typeof Source = defineOperations(Source, TABLE, {
@@ -19,9 +20,8 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       Content: '{ title: string; description: string; body: string; tagList: string[] }',
     },
   },
-  code: {
-    id: '57ca02b2f2ac',
-    release: 1,
+  ...application.getFacts('Article', {
+    id: '04969d4883a6',
     fingerprint: {
       access: 'e5363c1c9bf0',
       'command addComment': 'b7bb22c3ea48',
@@ -55,8 +55,9 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'calls User.$keys': 'true',
       'calls User.isFollowing': 'true',
       'calls User.read': 'true',
+      bundle: '7d92f545a920',
     },
-  },
+  }),
   receiverNames: [
     'articles',
     'favorites',

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Favorite as Source } from '../favorite.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './favorite.table.js';
 
 export const Favorite: typeof Source = defineOperations(Source, TABLE, {
@@ -12,9 +13,8 @@ export const Favorite: typeof Source = defineOperations(Source, TABLE, {
       articleCreatedAt: 'Date',
     },
   },
-  code: {
-    id: 'f354819f708c',
-    release: 1,
+  ...application.getFacts('Favorite', {
+    id: 'e7a5d48cbc7e',
     fingerprint: {
       'command create': 'c4792a3a2e1a',
       'command remove': '8239ade0639c',
@@ -26,8 +26,9 @@ export const Favorite: typeof Source = defineOperations(Source, TABLE, {
       'index byUser': '21d19cb96bd6',
       'count byArticle': '1',
       'count byUser': '1',
+      bundle: '9e5539b79c2b',
     },
-  },
+  }),
   sources: {
     '../favorite.machine.ts': '5683d426',
   },

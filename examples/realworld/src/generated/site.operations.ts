@@ -2,12 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Site as Source } from '../site.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
-  code: {
-    id: '945bbcd1c5ac',
-    release: 1,
+  ...application.getFacts('Site', {
+    id: 'ac3d9aa0fc45',
     fingerprint: {
       'command publish': '8f67aedcf03c',
       hooks: 'd08928d98354',
@@ -23,8 +23,9 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
       'reads User.isFollowing': 'true',
       'reads User.listFollowed': 'true',
       'reads User.read': 'true',
+      bundle: 'a8d989d295f9',
     },
-  },
+  }),
   receiverNames: [
     'articles',
     'favorites',

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { User as Source } from '../user.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './user.table.js';
 
 export const User: typeof Source = defineOperations(Source, TABLE, {
@@ -15,9 +16,8 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       Account: '{ username: string; email: string; bio: string | null; image: string | null }',
     },
   },
-  code: {
-    id: '375d1f5d1f77',
-    release: 1,
+  ...application.getFacts('User', {
+    id: '0f80ff44d88a',
     fingerprint: {
       access: '7400b906e80f',
       'command follow': 'b7c9d017cbca',
@@ -36,8 +36,9 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       'calls User.byUsername': 'true',
       'calls User.isFollowing': 'true',
       'calls User.read': 'true',
+      bundle: '8323f2cf9f72',
     },
-  },
+  }),
   receiverNames: [
     'users',
   ],

@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { defineOperations } from 'decoraft/generated/server';
 import { Results as Source } from '../results.machine.js';
+import { application } from './application.release.js';
 import { TABLE } from './results.table.js';
 
 export const Results: typeof Source = defineOperations(Source, TABLE, {
@@ -14,17 +15,17 @@ export const Results: typeof Source = defineOperations(Source, TABLE, {
       Result: '{ worker: string; receipt: number }',
     },
   },
-  code: {
-    id: 'daaee089f34a',
-    release: 1,
+  ...application.getFacts('Results', {
+    id: 'c124ee4ed486',
     fingerprint: {
       'command begin': '2bbec8748a06',
       'command finish': '58df5d7589ee',
       'field begun': '8dd1c3c9f35b',
       'field done': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
+      bundle: 'e87ca77278bf',
     },
-  },
+  }),
   sources: {
     '../results.machine.ts': '41d034af',
   },

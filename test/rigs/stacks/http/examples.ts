@@ -7,7 +7,6 @@ import { Cart, Lobby, Show } from '../../../../examples/shop/src/generated/opera
 import { Results } from '../../../../examples/task-queue/src/generated/operations.js';
 import { Clerk, Shop } from '../../../http/generated/operations.js';
 import { Leases } from '../../../state-machine/timers/generated/operations.js';
-import '../../../support/shop-drafts.js';
 
 await startNode({
   http: true,
