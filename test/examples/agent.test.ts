@@ -21,7 +21,7 @@ const DENIED = 'PermissionDenied';
 const SLOW_POLL = { interval: 1_000, timeout: 800_000 };
 
 it('the agent has at most 150 lines', () => {
-  const names = readdirSync(join(EXAMPLE, 'src')).filter((name) => name !== 'generated');
+  const names = readdirSync(join(EXAMPLE, 'src')).filter((name) => name.endsWith('.ts'));
   const text = names.map((name) => readFileSync(join(EXAMPLE, 'src', name), 'utf8')).join('');
   expect(text.trimEnd().split('\n').length).toBeLessThanOrEqual(150);
 });
