@@ -21,14 +21,23 @@ export async function generateExamples(flags) {
   }
 }
 
+/** Whether the generated files of a folder are current, and its code is released. Prints nothing. */
+export async function isReleased(folder) {
+  return (await run(['release', '--check'], createTerminal(folder, { log() {}, error() {} }))) === 0;
+}
+
 /** Runs the CLI in this process, so that the compiler loads only once. Returns false after a failure. */
 export async function runDecoraft(folder, words) {
-  const exitCode = await run(words, {
-    cwd: join(ROOT, folder).replaceAll('\\', '/'),
-    print: console.log,
-    printError: console.error,
-    untilInterrupted: () => new Promise(() => undefined),
-  });
+  const exitCode = await run(words, createTerminal(folder, console));
   if (exitCode !== 0) process.exitCode = exitCode;
   return exitCode === 0;
+}
+
+function createTerminal(folder, output) {
+  return {
+    cwd: join(ROOT, folder).replaceAll('\\', '/'),
+    print: output.log,
+    printError: output.error,
+    untilInterrupted: () => new Promise(() => undefined),
+  };
 }

@@ -1,13 +1,12 @@
 /**
- * `npm run release:examples -- [FOLDER…]`: replaces the releases of each example and benchmark with one new
- * release. They are never deployed, so no log needs their earlier code. A real project must keep its releases.
+ * `npm run release:examples -- [FOLDER…]`: gives each example and benchmark one release of its current code. They
+ * are never deployed, so no log needs their earlier releases, which are discarded. A real project must keep them.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { listExamples, runDecoraft } from './examples.mjs';
+import { globSync } from 'tinyglobby';
+import { isReleased, listExamples, runDecoraft } from './examples.mjs';
 import { ROOT } from './workspace.mjs';
-
-const HISTORY = ['decoraft.lock.json', '.decoraft', 'releases', 'src/releases', 'dist/releases'];
 
 const known = listExamples();
 const folders = process.argv.length > 2 ? process.argv.slice(2) : known;
@@ -18,7 +17,13 @@ if (unknown !== undefined) {
 }
 
 for (const folder of folders) {
-  console.log(folder);
-  for (const path of HISTORY) rmSync(join(ROOT, folder, path), { recursive: true, force: true });
-  await runDecoraft(folder, ['release']);
+  const cwd = join(ROOT, folder);
+  const releases = globSync('{,src/}releases/*.release.ts', { cwd });
+  // A discarded number stays taken, so an unchanged project keeps its release.
+  if (releases.length <= 1 && (await isReleased(folder))) continue;
+  console.log(`— ${folder}`);
+  // The lock and the drafts would demand a migration for each changed field.
+  for (const name of ['decoraft.lock.json', '.decoraft'])
+    rmSync(join(cwd, name), { recursive: true, force: true });
+  await runDecoraft(folder, releases.length > 0 ? ['release', '--discard', ...releases] : ['release']);
 }

@@ -1,10 +1,10 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
 
-/** An application as a user deploys it. Unlike fixtures, released machines pay for their guards. */
+/** A copy of a benchmark's project, bundled as a user deploys it. An edit of the copy becomes its next release. */
 export class Release {
   readonly project: Project;
   /** The path of the bundled `node.ts`. */
@@ -14,16 +14,18 @@ export class Release {
   /** @param folder A folder of `bench/` with the classes, and with a `node.ts`. */
   constructor(folder = 'application') {
     const root = join(import.meta.dirname, '..', folder);
-    const names = readdirSync(root).filter((name) => name === 'node.ts' || name.endsWith('.machine.ts'));
-    this.project = new Project(
-      Object.fromEntries(names.map((name) => [name, readFileSync(join(root, name), 'utf8')])),
-    );
+    const base = join(root, '../../tsconfig.base.json');
+    this.project = new Project({
+      'tsconfig.json': JSON.stringify({ extends: base, include: ['*.machine.ts'] }),
+    });
+    const filter = (path: string): boolean => !['node_modules', 'tsconfig.json'].includes(basename(path));
+    cpSync(root, this.project.root, { recursive: true, filter });
     process.on('exit', () => this.project.remove());
   }
 
-  /** Releases the current sources of the project. */
+  /** Releases the changes of the project, if it has any, and bundles its node. */
   async build(): Promise<this> {
-    await this.project.decoraft('release *.machine.ts');
+    await this.project.decoraft('release');
     this.program = await this.project.bundle('node.ts', `release-${++this.#buildCount}`);
     return this;
   }

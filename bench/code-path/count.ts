@@ -65,7 +65,7 @@ function start(peers: object, ...args: readonly string[]): ChildProcess {
       `--import=${new URL('counters.mjs', import.meta.url).href}`,
       ...TYPESCRIPT_FLAGS,
     ],
-    env: { ...process.env, NODE_ENV: 'production', DECORAFT_TEST_UNRELEASED: 'true' },
+    env: { ...process.env, NODE_ENV: 'production' },
   });
 }
 

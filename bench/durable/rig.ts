@@ -45,7 +45,6 @@ export class Rig implements AsyncDisposable {
     const env = {
       ...process.env,
       NODE_ENV: 'production',
-      DECORAFT_TEST_UNRELEASED: 'true',
       DO_NOT_TRACK: 'true',
       ...variables,
     };

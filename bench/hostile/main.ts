@@ -12,9 +12,9 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ProcessCluster } from '../../test/support/process-cluster.js';
-import { call as getCaller } from '../../test/rigs/swarm/feature.js';
 import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 import { rounded } from '../support/rounded.js';
+import { HoardClient } from './generated/hoard.client.js';
 
 const [seconds = 60, ids = 1] = process.argv.slice(2, 4).map(Number);
 /** Selects attacks by name. */
@@ -33,11 +33,12 @@ try {
   const { addresses } = cluster;
   await using backend = await connect(addresses, { secret });
   await using user = await connect(addresses, { token: await createToken({ secret, id: 'ada' }) });
-  const [orders, hoard] = [new CounterClient(backend, 'orders'), getCaller(user, 'hoards', 'ada')];
+  const orders = new CounterClient(backend, 'orders');
+  const hoard = HoardClient.entities(user, 'hoards').get('ada');
   const during = async (phase: string, work: Promise<unknown>) => {
     const [ofBackend, ofUser, nodes] = await Promise.all([
       measureCalls(work, BACKEND_IN_FLIGHT, () => orders.increment()),
-      measureCalls(work, 1, () => hoard.run('post', 'ada', 1), USER_PAUSE_MS),
+      measureCalls(work, 1, () => hoard.post('ada', 1), USER_PAUSE_MS),
       watchNodes(work, addresses),
     ]);
     const failed = ofBackend.failed + ofUser.failed;

@@ -1,11 +1,9 @@
 /** A node of `main.ts`, with default quotas. Its secret comes from the environment. */
 import { Counter, ReplicatedMap } from '@decoraft/collections';
 import { entities, startNode } from 'decoraft/server';
-import { Profiles } from '../../test/rpc/security/generated/operations.js';
-import { Hoard, Pile } from '../../test/rpc/security/hoard.js';
+import { Hoard, Pile, Profiles } from './generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 
 await startNode({

@@ -31,7 +31,6 @@ try {
   if (!chromium) throw new Error('this benchmark needs Chromium: apt-get install chromium');
   const { code } = await bundle('bench/live/page.js', PAGE);
   const server = later(await PageServer.start(() => code));
-  process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
   // Vite has set NODE_ENV to production, in which nodes without a secret need `insecure`.
   const cluster = later(await ProcessCluster.start({ more: { origins: [server.origin], insecure: true } }));
   const page = later(await Page.open(chromium, server.origin));

@@ -12,9 +12,9 @@ import { type Cluster, connect } from 'decoraft/client';
 import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import { RoomClient } from '../../test/state-machine/entities/generated/room.client.js';
 import { freePeers, NodeProcess, until } from '../../test/support/node-process.js';
 import { NoteClient } from '../state/generated/note.client.js';
+import { RoomClient } from '../state/generated/room.client.js';
 import { callEach } from '../state/rig.js';
 import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 import { median } from '../support/quantiles.js';
@@ -316,7 +316,7 @@ async function messages(): Promise<void> {
   const keys = Array.from({ length: ROOMS }, (_, at) => `room-${at}`);
   const parent = keys.filter((key) => getSlot(key) < SLOT_COUNT / 2);
   const child = keys.filter((key) => !parent.includes(key));
-  const tell = (to: string, at = 0) => rooms.get(parent[at % parent.length]!).tell('rooms', to, '');
+  const tell = (to: string, at = 0) => rooms.get(parent[at % parent.length]!).tell(to, '');
   const getCpuMs = async () => sum((await nodes.measure()).map(({ cpuMs }) => cpuMs));
   for (let round = 0; round < 3; round++) {
     for (const [what, [probe = '', ...others]] of Object.entries({

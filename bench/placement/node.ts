@@ -1,12 +1,9 @@
 /** Node process of `main.ts`. */
 import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
-import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
-import '../../examples/key-value/src/generated/operations.js';
-import { Room } from '../../test/state-machine/entities/generated/operations.js';
-import { Note } from '../state/generated/operations.js';
+import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
+import { Note, Room } from '../state/generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 const { hasEntities, placed, ...options } = JSON.parse(more) as Partial<NodeOptions> & {

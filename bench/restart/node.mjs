@@ -7,8 +7,7 @@ import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
-import { KeyValue } from '../../examples/key-value/dist/key-value.machine.js';
-import '../../examples/key-value/dist/generated/operations.js';
+import { KeyValue } from '../../examples/key-value/dist/generated/operations.js';
 
 const BUFFER_BYTES = 1 << 20;
 const MEBIBYTE = 1 << 20;

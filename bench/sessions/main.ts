@@ -14,8 +14,7 @@ import { encodeValue, methodId, openChannel, serviceId } from 'decoraft/internal
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import '../../examples/key-value/src/generated/operations.js';
-import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
+import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { freePeers } from '../../test/support/node-process.js';
 import { rounded } from '../support/rounded.js';
 
@@ -125,7 +124,6 @@ async function measure(): Promise<void> {
 }
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [nodeDirectory, nodeAddress] = process.argv.slice(2);
 await (nodeDirectory && nodeAddress ? serve(nodeDirectory, nodeAddress) : measure());

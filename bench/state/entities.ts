@@ -3,9 +3,9 @@
  * version: `npm run bench -- entities [ENTITIES]`. A million need 20 GB
  * of disk.
  */
-import { writeFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeProcess } from '../../test/support/node-process.js';
+import { Release } from '../application/release.js';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
 import { NoteClient } from './generated/note.client.js';
@@ -21,14 +21,31 @@ const MAX_PAUSE_MS = 1_000;
 const FIRST_SIZE = 10_000;
 const SWEEP_MS = 20_000;
 const TEXT = 'A line of a note, 32 characters\n'.repeat(31);
+const FLAGS = ['--max-old-space-size=256'];
 
 const total = Number(process.argv[2] ?? 1_000_000);
-await using rig = await Rig.start(['--max-old-space-size=256']);
+const nextProgram = await buildLinedNotes();
+await using rig = await Rig.start(FLAGS);
 await using usersCluster = await rig.connect();
 const notes = NoteClient.entities(rig.cluster, 'notes', { timeoutMs: 120_000 });
 const probed = NoteClient.entities(usersCluster, 'notes');
 const viewAny = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
+
+/** Returns the program of a second release, whose notes keep lines instead of a text. */
+async function buildLinedNotes(): Promise<string> {
+  const release = new Release('state');
+  const edit = (before: string, after: string) =>
+    release.project.replace('records.machine.ts', before, after);
+  edit(
+    "private text = '';",
+    `private lines: string[] = [];
+    override migrate({ text }: { text: string }) { return { lines: text.split('\\n') }; }`,
+  );
+  edit('this.text = text;', "this.lines = text.split('\\n');");
+  edit('this.text.length', "this.lines.join('\\n').length");
+  return (await release.build()).program;
+}
 
 /** Shows how long the work takes, and how the commands of independent users fare meanwhile. */
 async function measureStep(step: string, work: () => Promise<unknown>): Promise<void> {
@@ -85,9 +102,8 @@ for (
 const follower = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => !isLeader)]!;
 await measureStep('new version', async () => {
   for (const node of rig.nodes) {
-    await writeFile(`${node.dataDir}.upgraded`, '');
     await node.kill('SIGTERM');
-    node.start();
+    node.start([...FLAGS, nextProgram]);
     await catchUp(node);
   }
   await rig.waitFor(() => isUpgraded(follower));

@@ -1,15 +1,10 @@
-/**
- * Node process of the benchmarks in this folder. The file `DIRECTORY.upgraded` selects the second version.
- */
+/** Node process of the benchmarks in this folder. */
 import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@decoraft/collections';
 import { createFunctionService, entities, startNode } from 'decoraft/server';
-import { existsSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
 import { Customers, Journal, Note, Purchase, Reminder, Till } from './generated/operations.js';
-import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 if (!process.env['DECORAFT_SECRET']) process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 
@@ -37,7 +32,7 @@ const node = await startNode({
     purchases: entities(Purchase),
     reminders: entities(Reminder),
     journals: entities(Journal),
-    notes: existsSync(`${dataDir}.upgraded`) ? entities(LinedNote) : entities(Note),
+    notes: entities(Note),
   },
   services: {
     till: new Till(),

@@ -1,4 +1,4 @@
-import { cmd, index, qry, StateMachine, table } from 'decoraft';
+import { cmd, event, index, qry, StateMachine, sub, table } from 'decoraft';
 
 export interface Customer {
   id: string;
@@ -29,7 +29,7 @@ export class Customers extends StateMachine {
   }
 }
 
-/** One record per entity. */
+/** One record per entity. `entities.ts` edits this class for a second release. */
 export class Note extends StateMachine {
   private text = '';
   private views = 0;
@@ -60,20 +60,19 @@ export class Purchase extends StateMachine {
   }
 }
 
-export class LinedNote extends StateMachine {
-  private lines: string[] = [];
-  private views = 0;
+/** Sends messages to the other entities of `rooms`. */
+export class Room extends StateMachine {
+  private messages: string[] = [];
 
-  @cmd write(text: string): void {
-    this.lines = text.split('\n');
+  @sub onPosted = event<() => string>();
+
+  @cmd tell(other: string, text: string): void {
+    this.send(Room, 'rooms', other).post(`${this.key}: ${text}`);
   }
 
-  @cmd view(): void {
-    this.views += 1;
-  }
-
-  @qry getLength(): number {
-    return this.lines.join('\n').length;
+  @cmd({ internal: true }) post(text: string): void {
+    this.messages.push(text);
+    this.onPosted().notify(text);
   }
 }
 

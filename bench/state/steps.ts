@@ -13,7 +13,6 @@ const TOTAL_STEPS = 4_000;
 const RUNS_AT_ONCE = 4;
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 const dataDir = mkdtempSync(join(tmpdir(), 'decoraft-steps-'));
 const node = await startNode({
   id: 'a',

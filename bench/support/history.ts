@@ -8,13 +8,13 @@ import {
   encodeTimestampedProposal,
 } from 'decoraft/internal/protocol';
 import { bootstrapLog, GroupState, MemberDirectory } from 'decoraft/internal/host';
+import { localProject } from 'decoraft/internal/project';
 import { type Entry, toIndex, type Index, NO_NODE, nodeId, toTerm } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
 import { durableStorage, type NodeLog } from 'decoraft/internal/storage';
 import { setImmediate as turn } from 'node:timers/promises';
-import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
-import '../../examples/key-value/src/generated/operations.js';
+import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 
 const TERM = toTerm(1);
 const ENTRIES_PER_BATCH = 1_000;
@@ -42,7 +42,7 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
       durableStorage(directory).open({ nodeId: nodeId(id) }),
     ),
   );
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
   replica.register('users', new KeyValue());
   const group = new GroupState(new MemberDirectory(), replica);
   await Promise.all(logs.map((log) => bootstrapLog(log, members, { clusterId: 'bench' })));

@@ -1,11 +1,9 @@
 /** The default node of `withNodes`: the key-value example's machine, and a service with statistics. */
 import { createFunctionService, startNode } from 'decoraft/server';
-import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
-import '../../examples/key-value/src/generated/operations.js';
+import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 
 // As in production: development mode also watches queries, which costs time.
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 

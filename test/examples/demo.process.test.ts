@@ -1,15 +1,11 @@
-import { findLockPath, generate, keepDraft } from '@decoraft/codegen';
 import { testMachine } from 'decoraft/testing';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { machines } from '../../examples/scheduler/src/generated/server.js';
 
 const cwd = fileURLToPath(new URL('../../examples/scheduler', import.meta.url));
-
-// Git ignores the drafts, as in the project of a user.
-beforeAll(() => keepDraft(generate({ cwd, lockPath: findLockPath(cwd) }).application));
 
 it('the demo kills the leader and a worker, and each job is completed exactly once', async () => {
   const args = ['--import', 'tsx', 'src/demo/main.ts'];

@@ -1,7 +1,7 @@
 import type { Dialer } from 'decoraft/internal/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { SourceCounter } from '../support/source-counter.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const BALLAST_BYTES = 3_000_000;
@@ -13,8 +13,8 @@ let cluster: VirtualCluster;
 afterEach(() => cluster.close());
 
 /** A machine whose snapshot has many chunks. Unlike bytes, a string is not copied for each command. */
-function heavy(): Counter {
-  return Object.assign(new Counter(), { ballast: 'x'.repeat(BALLAST_BYTES) });
+function heavy(): SourceCounter {
+  return Object.assign(new SourceCounter(), { ballast: 'x'.repeat(BALLAST_BYTES) });
 }
 
 /** Links that count the large messages from the dialled side, and can delay them or break. */
@@ -159,7 +159,7 @@ describe('a follower that needs a snapshot', () => {
     const errors: unknown[] = [];
     const raft = cluster.node('c');
     raft.on('failed', (error) => errors.push(error));
-    const machines: { $rebuildIndexes?: () => void } = Counter.prototype as object;
+    const machines: { $rebuildIndexes?: () => void } = SourceCounter.prototype as object;
     machines.$rebuildIndexes = () => {
       throw new RangeError('too large for this machine');
     };

@@ -1,7 +1,7 @@
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, expect, it } from 'vitest';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../support/source-counter.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
@@ -27,7 +27,7 @@ function observeSnapshots(storage: Storage, report: (step: string) => void): Sto
 async function startLarge(): Promise<readonly string[]> {
   const steps: string[] = [];
   cluster = await VirtualCluster.start(undefined, {
-    machine: () => Object.assign(new Counter(), { ballast: new Uint8Array(9 * 2 ** 20) }),
+    machine: () => Object.assign(new SourceCounter(), { ballast: new Uint8Array(9 * 2 ** 20) }),
     getStorage: (id) => observeSnapshots(memoryStorage(), (step) => steps.push(`${id} ${step}`)),
   });
   const counter = new CounterClient(await cluster.connect(), 'counter');

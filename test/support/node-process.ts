@@ -19,6 +19,7 @@ export class NodeProcess {
   readonly id: string;
   readonly address: string;
   readonly dataDir: string;
+  readonly #program: readonly string[];
   readonly #arguments: readonly string[];
   #process: ChildProcess | undefined;
   #output = '';
@@ -33,7 +34,8 @@ export class NodeProcess {
     this.id = id;
     this.address = peers[id] ?? '';
     this.dataDir = dataDir;
-    this.#arguments = [...program, id, dataDir, JSON.stringify(peers), JSON.stringify(more)];
+    this.#program = program;
+    this.#arguments = [id, dataDir, JSON.stringify(peers), JSON.stringify(more)];
   }
 
   /** Everything that the process has printed, across restarts. */
@@ -62,8 +64,11 @@ export class NodeProcess {
     throw new Error(`${this.id} has exited with ${status}:\n${this.#output}`);
   }
 
-  start(): void {
-    const child = spawn(process.execPath, this.#arguments, { stdio: ['ignore', 'pipe', 'pipe'] });
+  /** @param program Replaces the option `program` for this start, as a deployment does. */
+  start(program = this.#program): void {
+    const child = spawn(process.execPath, [...program, ...this.#arguments], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     const note = (chunk: Buffer): void => void (this.#output += chunk.toString());
     child.stdout.on('data', note);
     child.stderr.on('data', note);

@@ -3,41 +3,47 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_fca69d79c415 } from '../releases/0001-fca69d79c415.release.js';
+import { read as release3_7ce919ef2e9a } from '../releases/0003-7ce919ef2e9a.release.js';
+import { read as part_af37acca77ff } from '../releases/parts/bare-board-class.af37acca77ff.release.js';
+import { read as part_cbfd5bbf0c2d } from '../releases/parts/board-class.cbfd5bbf0c2d.release.js';
+import { read as part_bb6bd959b6b0 } from '../releases/parts/board-machine-ts.bb6bd959b6b0.release.js';
 import { read as part_18876de5a598 } from '../releases/parts/booking-class.18876de5a598.release.js';
 import { read as part_897a745c5677 } from '../releases/parts/bulk-class.897a745c5677.release.js';
 import { read as part_f172a79b8ea5 } from '../releases/parts/checkout-machine-ts.f172a79b8ea5.release.js';
 import { read as part_af17128f0629 } from '../releases/parts/customers-class.af17128f0629.release.js';
 import { read as part_23a183f3f211 } from '../releases/parts/journal-class.23a183f3f211.release.js';
-import { read as part_ab0b425a74ba } from '../releases/parts/lined-note-class.ab0b425a74ba.release.js';
 import { read as part_4b196091b6fd } from '../releases/parts/note-class.4b196091b6fd.release.js';
 import { read as part_dd8a716de92c } from '../releases/parts/purchase-class.dd8a716de92c.release.js';
-import { read as part_a02e13c31959 } from '../releases/parts/records-machine-ts.a02e13c31959.release.js';
+import { read as part_1fef043b0db2 } from '../releases/parts/records-machine-ts.1fef043b0db2.release.js';
 import { read as part_6d6084eb848a } from '../releases/parts/reminder-class.6d6084eb848a.release.js';
+import { read as part_22bfe95118f6 } from '../releases/parts/room-class.22bfe95118f6.release.js';
 import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dcc103f.release.js';
 
 export const application: Application = new Application({
-  name: 'application',
-  id: 'fca69d79c415',
-  number: 1,
+  name: 'decoraft-state',
+  id: '7ce919ef2e9a',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_fca69d79c415,
+    release3_7ce919ef2e9a,
   ],
   parts: {
+    'af37acca77ff': part_af37acca77ff,
+    'cbfd5bbf0c2d': part_cbfd5bbf0c2d,
     '18876de5a598': part_18876de5a598,
     '897a745c5677': part_897a745c5677,
     'af17128f0629': part_af17128f0629,
     '23a183f3f211': part_23a183f3f211,
-    'ab0b425a74ba': part_ab0b425a74ba,
     '4b196091b6fd': part_4b196091b6fd,
     'dd8a716de92c': part_dd8a716de92c,
     '6d6084eb848a': part_6d6084eb848a,
+    '22bfe95118f6': part_22bfe95118f6,
     '34109dcc103f': part_34109dcc103f,
+    'bb6bd959b6b0': part_bb6bd959b6b0,
     'f172a79b8ea5': part_f172a79b8ea5,
-    'a02e13c31959': part_a02e13c31959,
+    '1fef043b0db2': part_1fef043b0db2,
   },
 });

@@ -26,7 +26,7 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../records.machine.ts': '88cc20bf',
+    '../records.machine.ts': 'aaba6f8c',
   },
 });
 export type Customers = Source;

@@ -23,7 +23,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../records.machine.ts': '88cc20bf',
+    '../records.machine.ts': 'aaba6f8c',
   },
 });
 export type Journal = Source;

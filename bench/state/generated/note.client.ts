@@ -5,7 +5,7 @@ import type { Note } from '../records.machine.js';
 import { TABLE } from './note.table.js';
 
 /**
- * One record per entity.
+ * One record per entity. `entities.ts` edits this class for a second release.
  * @see {@link Note}
  */
 export class NoteClient extends MachineClient {

@@ -24,7 +24,7 @@ export const Note: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../records.machine.ts': '88cc20bf',
+    '../records.machine.ts': 'aaba6f8c',
   },
 });
 export type Note = Source;

@@ -1,18 +1,18 @@
 import { entities } from 'decoraft/server';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { Bucket } from '../../server/backup/bucket.js';
 import { CentAccount } from '../../state-machine/entities/cent-account.js';
 import { AccountClient } from '../../state-machine/entities/generated/account.client.js';
 import { Account, Room } from '../../state-machine/entities/generated/operations.js';
 import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
+import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** The code of the recorded cluster, after its upgrade of `accounts`. */
 export function createMachines(
-  counter = new Counter(),
+  counter = new SourceCounter(),
   account: typeof Account | typeof CentAccount = CentAccount,
 ) {
   const machines = {
@@ -20,15 +20,15 @@ export function createMachines(
     rooms: entities(Room, { cacheBytes: 0 }),
     accounts: entities<Account | CentAccount>(account),
   };
-  return { machines, groups: { orders: () => ({ machines: { counter: new Counter() } }) } };
+  return { machines, groups: { orders: () => ({ machines: { counter: new SourceCounter() } }) } };
 }
 
 /** A counter of another build, which changes each amount before it adds it. */
-export function createCounter(change: (amount: number, value: number) => number): Counter {
-  function add(this: Counter, amount: number): number {
-    return Counter.prototype.add.call(this, change(amount, this.current()));
+export function createCounter(change: (amount: number, value: number) => number): SourceCounter {
+  function add(this: SourceCounter, amount: number): number {
+    return SourceCounter.prototype.add.call(this, change(amount, this.current()));
   }
-  return Object.defineProperty(new Counter(), 'add', { value: add });
+  return Object.defineProperty(new SourceCounter(), 'add', { value: add });
 }
 
 /** The state of a live node after one entry. */
@@ -59,6 +59,7 @@ async function recordHistory() {
   const cluster = await VirtualCluster.start(
     { snapshotEntries: 40, stateCheckEntries: 20 },
     {
+      ...WITH_SOURCE_COUNTER,
       machines: () => createMachines(undefined, account).machines,
       groups: ['orders'],
       backup: () => ({ to: bucket, intervalMs: 200, snapshotIntervalMs: 700 }),

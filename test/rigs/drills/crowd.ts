@@ -49,6 +49,7 @@ const secret = createSecret();
 const ready = new Map<string, ChildProcess>();
 await Promise.all(Object.keys(peers).map((id) => start(id, oldProgram)));
 const operator = await connect(Object.values(peers), { secret });
+const oldNumber = (await operator.info()).releases['chores']!;
 const sockets = webSocketDialer();
 const dial: Dialer['dial'] = (_, ...others) =>
   sockets.dial(peers[[...ready.keys()][randomInt(ready.size)]!]!, ...others);
@@ -67,10 +68,10 @@ const edits = new Pace(Number(values.rate), () => teams[randomInt(teams.length)]
 await observe('Steady edits', () => pause(5_000));
 for (const id of Object.keys(peers)) {
   await observe(`SIGTERM to ${id}`, () => stop(id, 'SIGTERM'));
-  await observe(`${id} starts with release 2`, () => start(id, newProgram));
+  await observe(`${id} starts with the new release`, () => start(id, newProgram));
 }
 await observe('The group switches', () =>
-  until('release 2 is active', async () => (await operator.info()).releases['chores'] === 2),
+  until('the new release is active', async () => (await operator.info()).releases['chores']! > oldNumber),
 );
 await observe('The viewers spread', untilSpread);
 const leader = await until('a node leads', async () => (await operator.info()).leader);

@@ -117,7 +117,6 @@ class GrowingCluster {
       command: ['node', '--import', 'tsx', 'test/rigs/drills/grow-node.ts'],
       variables: {
         NODE_ENV: 'production',
-        DECORAFT_TEST_UNRELEASED: 'true',
         DECORAFT_ADVERTISE: `${hostName}:2100`,
         DECORAFT_DATA: '/data/node',
         DECORAFT_PEERS: 'nodes:2100?expect=3',

@@ -7,7 +7,6 @@ import { z } from 'zod';
 import { Purchase } from '../../../bench/state/generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] = 'true';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 

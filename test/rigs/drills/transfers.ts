@@ -24,7 +24,6 @@ const backup = pathToFileURL(join(directory, 'backup')).href;
 const secret = randomBytes(32).toString('base64url');
 Object.assign(process.env, {
   NODE_ENV: 'production',
-  DECORAFT_TEST_UNRELEASED: 'true',
   DECORAFT_BACKUP: backup,
   DECORAFT_SECRET: secret,
 });

@@ -1,7 +1,7 @@
 import { DEFAULT_SETTINGS, type HostSettings } from 'decoraft/internal/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../support/source-counter.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 import { CountingNetwork, type Sent } from './counting-network.js';
 
@@ -182,8 +182,8 @@ interface Machine {
 }
 
 /** A counter whose `add` schedules itself again after the given milliseconds, and then records the time. */
-function lateCounter(fired: number[]): Counter {
-  const counter = new Counter();
+function lateCounter(fired: number[]): SourceCounter {
+  const counter = new SourceCounter();
   // Not enumerable, so not part of the state.
   Object.defineProperty(counter, 'add', {
     value: function add(this: Machine, delayMs: number): number {

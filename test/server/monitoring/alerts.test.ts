@@ -12,7 +12,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CronJobsClient } from '../../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { createAuthority } from '../../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../../packages/decoraft/src/rpc/security/keys.js';
@@ -26,6 +25,7 @@ import { SHELF_RELEASES } from '../../rigs/swarm/shelves.js';
 import { blockGroup, breakCounter } from '../node/faulty-counter.js';
 import { Gateway, Script } from '../../state-machine/workflows/generated/operations.js';
 import { ScriptClient } from '../../state-machine/workflows/generated/script.client.js';
+import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
 
@@ -166,6 +166,7 @@ it('a slow command fires its alert', async (context) => {
   const world = await startMonitored(
     {},
     {
+      ...WITH_SOURCE_COUNTER,
       clock: (id, clock) => ({
         now: () => clock.now() + (spentMs.get(id) ?? 0),
         monotonicMs: () => clock.monotonicMs() + (spentMs.get(id) ?? 0),
@@ -174,7 +175,7 @@ it('a slow command fires its alert', async (context) => {
     },
   );
   const { cluster, counter, follower } = world;
-  const slow = vi.spyOn(Counter.prototype, 'add').mockImplementation(function (this: Counter) {
+  const slow = vi.spyOn(SourceCounter.prototype, 'add').mockImplementation(function (this: SourceCounter) {
     if (this === cluster.machine(follower)) spentMs.set(follower, (spentMs.get(follower) ?? 0) + 150);
     return 0;
   });
@@ -184,7 +185,7 @@ it('a slow command fires its alert', async (context) => {
 });
 
 it('the first fault of a method fires its alert', async (context) => {
-  const world = await startMonitored();
+  const world = await startMonitored({}, WITH_SOURCE_COUNTER);
   const { cluster, counter, follower, monitor } = world;
   const recording = await new Recording().scrape(world, 1);
   breakCounter();
@@ -196,7 +197,7 @@ it('the first fault of a method fires its alert', async (context) => {
 });
 
 it('a group that waits for a decision fires its alert', async (context) => {
-  const world = await startMonitored();
+  const world = await startMonitored({}, WITH_SOURCE_COUNTER);
   await blockGroup(world.cluster, world.counter);
   const recording = new Recording();
   recording.down.add('a');

@@ -16,7 +16,6 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../../examples/key-value/src/generated/operations.js';
 import { Bucket } from '../backup/bucket.js';
 import { Ranked, ScoreClient } from '../../state-machine/indexes/scores.js';
@@ -24,6 +23,7 @@ import { createDirectory } from '../monitoring/promtool.js';
 import { freePeers } from '../../support/node-process.js';
 import { defineRelease } from '../../support/releases.js';
 import { run } from '../../../packages/cli/src/run.js';
+import { SourceCounter } from '../../support/source-counter.js';
 import { breakCounter } from './faulty-counter.js';
 
 const PATIENT = { timeout: 90_000, interval: 100 };
@@ -56,7 +56,7 @@ async function decoraft(line: string): Promise<string> {
 const eventually = (line: string) => expect.poll(() => decoraft(line), PATIENT);
 
 async function startOne(options: Partial<NodeOptions>): Promise<DecoraftNode> {
-  const machines = { counter: new Counter(), users: new KeyValue() };
+  const machines = { counter: new SourceCounter(), users: new KeyValue() };
   const node = await startNode({ dataDir: ':memory:', logger: noopLogger, machines, secret, ...options });
   onTestFinished(() => node.close());
   return node;
@@ -67,7 +67,7 @@ async function startCluster(ids: readonly string[], options: Partial<NodeOptions
   const nodes = await Promise.all(ids.map((id) => startOne({ id, peers, ...options })));
   vi.stubEnv('DECORAFT_SECRET', secret);
   vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
-  await eventually('status').toMatch(/^0: ID +ADDRESS.*leader.*runs release 1: users.*Healthy/s);
+  await eventually('status').toMatch(/^0: ID +ADDRESS.*leader.*runs release \d+: users.*Healthy/s);
   return nodes;
 }
 
@@ -136,7 +136,7 @@ it('changes the leader and the members of a secured cluster through one address'
 });
 
 it('gets, calls and watches with the types of the cluster', async () => {
-  await startCluster(['a'], { groups: { other: () => ({ machines: { counter: new Counter() } }) } });
+  await startCluster(['a'], { groups: { other: () => ({ machines: { counter: new SourceCounter() } }) } });
   const watch = start('machine watch users.onKeyInserted 7 --json');
   await expect.poll(() => watch.errors.join(), PATIENT).toContain('Watching');
   expect(await decoraft('call users.set 7 1815 --json')).toBe('0: null');

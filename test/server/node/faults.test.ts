@@ -1,7 +1,7 @@
 import { ClusterAdmin } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { blockGroup, breakCounter, recurse } from './faulty-counter.js';
 
@@ -11,7 +11,7 @@ it('lists a failed command once, and a failed query with its node, through a nod
   await cluster.pass(500);
   expect(cluster.assembled('d').groups.has('rooms')).toBe(false);
   breakCounter();
-  const query = vi.spyOn(Counter.prototype, 'current').mockImplementation(recurse);
+  const query = vi.spyOn(SourceCounter.prototype, 'current').mockImplementation(recurse);
   onTestFinished(() => query.mockRestore());
   await expect(cluster.during(counter.add(13))).rejects.toThrow('ResourceExhausted');
   await expect(cluster.during(counter.current())).rejects.toThrow('ResourceExhausted');
@@ -71,6 +71,7 @@ async function start(group: string, adminNode: string) {
   const cluster = await VirtualCluster.start(
     {},
     {
+      ...WITH_SOURCE_COUNTER,
       groups: ['rooms'],
       logger: {
         log: (_level, message, fields) => void logged.push(`${String(fields?.['node'])}: ${message}`),

@@ -1,14 +1,17 @@
 import { onTestFinished, vi } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import type { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../support/source-counter.js';
 import type { VirtualCluster } from '../../support/virtual-cluster.js';
 
 export const recurse = (): number => recurse() + 1;
 
-/** Makes `add(13)` overflow the stack on all nodes, until the end of the test. Returns a function that ends it sooner. */
+/** Makes `add(13)` of a {@link SourceCounter} overflow the stack on all nodes, until the end of the test. Returns a function that ends it sooner. */
 export function breakCounter(): () => void {
-  const add = Reflect.get(Counter.prototype, 'add');
-  const spy = vi.spyOn(Counter.prototype, 'add').mockImplementation(function (this: Counter, amount) {
+  const add = Reflect.get(SourceCounter.prototype, 'add');
+  const spy = vi.spyOn(SourceCounter.prototype, 'add').mockImplementation(function (
+    this: SourceCounter,
+    amount,
+  ) {
     return amount === 13 ? recurse() : add.call(this, amount);
   });
   const repair = (): void => spy.mockRestore();

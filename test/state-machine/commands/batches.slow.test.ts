@@ -7,6 +7,7 @@ import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { Board } from './message-limits/board.machine.js';
 import { BoardClient } from './message-limits/generated/board.client.js';
 import './message-limits/generated/operations.js';
+import { SourceCounter } from '../../support/source-counter.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 
 const MEBIBYTE = 1_048_576;
@@ -103,7 +104,7 @@ describe('commands of one turn', () => {
 
   it('let the event loop run between them if they are slow, and reads never go back meanwhile', async () => {
     // Each addition takes 5 ms on the clock of its node.
-    const counters = IDS.map(() => new Counter());
+    const counters = IDS.map(() => new SourceCounter());
     const unused = [...counters];
     const getTotal = (id: string): number => counters[IDS.indexOf(id)]!.current();
     await start(

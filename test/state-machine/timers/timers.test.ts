@@ -1,8 +1,8 @@
 import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../support/source-counter.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
@@ -18,8 +18,8 @@ interface Machine {
  * A counter whose `add` schedules itself again once, after the given milliseconds. More than 5,000 are too
  * many.
  */
-function lateCounter(): Counter {
-  const counter = new Counter();
+function lateCounter(): SourceCounter {
+  const counter = new SourceCounter();
   // Not enumerable, so not part of the state.
   Object.defineProperty(counter, 'add', {
     value: function add(this: Machine, amount: number): number {

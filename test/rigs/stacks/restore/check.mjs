@@ -31,7 +31,6 @@ void test('a history that is four times the heap is replayed, verified and resto
   const peers = await freePeers(['a']);
   // The check of determinism would run every command twice.
   process.env.NODE_ENV = 'production';
-  process.env.DECORAFT_TEST_UNRELEASED = 'true';
   const node = await startNode({
     id: 'a',
     peers,
