@@ -40,7 +40,11 @@ async function buildLinedNotes(): Promise<string> {
   edit(
     "private text = '';",
     `private lines: string[] = [];
-    override migrate({ text }: { text: string }) { return { lines: text.split('\\n') }; }`,
+    override migrate(old: NoteState1): Partial<NoteState2> { return { lines: old.text.split('\\n') }; }`,
+  );
+  edit(
+    "from 'decoraft';",
+    "from 'decoraft'; import type { NoteState1, NoteState2 } from './generated/note.state.js';",
   );
   edit('this.text = text;', "this.lines = text.split('\\n');");
   edit('this.text.length', "this.lines.join('\\n').length");
