@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { basename, dirname, join, posix, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 
@@ -144,6 +144,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'replica/registry',
     'replica/messages',
     'store',
+    'store/pages',
     'store/indexes',
     'store/tables',
     'store/entities',
@@ -357,9 +358,15 @@ describe('the layers', () => {
 describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
   const folders = ranks.flatMap((names, rank) => names.split(' ').map((folder) => ({ folder, rank })));
   const top = { folder: 'the top', rank: ranks.length };
+  /** Returns the deepest listed folder that contains a file. A folder that lists a subfolder must list all. */
   const findFolder = (path: string) => {
-    const local = getLocalPath(name, path);
-    return local.includes('/') ? folders.find(({ folder }) => local.startsWith(`${folder}/`)) : top;
+    const directory = posix.dirname(getLocalPath(name, path));
+    if (directory === '.') return top;
+    const isLeaf = (folder: string): boolean =>
+      !folders.some((other) => other.folder.startsWith(`${folder}/`));
+    return folders.find(
+      ({ folder }) => directory === folder || (directory.startsWith(`${folder}/`) && isLeaf(folder)),
+    );
   };
 
   it('are all listed in the table', () => {
