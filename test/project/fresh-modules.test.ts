@@ -76,6 +76,7 @@ it.each<Row>([
   ['a variable', 'let count: number = 1, cache;', '[count++, (cache ??= []).push(1)]', [1, 1]],
   ['a closure', `${COUNTER} const next = createCounter();`, 'next()', 1],
   ['a property of a function', 'function f() { return ++f.count; } f.count = 0;', 'f()', 1],
+  ['a prototype', 'class A {}', '(A.prototype.n = (A.prototype.n ?? 0) + 1)', 1],
   ['a static field', 'class A { static list = []; }', 'A.list.push(1)', 1],
   [
     'an inherited static field',
@@ -265,7 +266,7 @@ it.each<Row>([
   ],
   [
     'a decorator that marks its class',
-    'const mark = (target, name, { value }) => ((target.marked ??= []).push(name), { value: () => value() }); class A extends StateMachine { @mark f() { return 1; } }',
+    'const mark = (target, name, { value }) => void (target.marked ??= []).push(name); class A extends StateMachine { @mark f() { return 1; } }',
     '[new A().f(), new A().marked]',
     [1, ['f']],
   ],
@@ -292,7 +293,7 @@ it.each([
 it.each([
   ['a table', `const value = ${LARGE};`],
   ['a function', 'const value = () => {};'],
-  ['a prototype', 'class A {} const value = A.prototype;'],
+  ['an enum', 'enum value { A }'],
   ['the class of a machine', 'class value extends StateMachine {}'],
 ])('no call can change %s, which all of them share', (_title, top) => {
   expect(release(top, '(value.extra = 1)')).toThrow('not extensible');
@@ -322,7 +323,7 @@ it('refuses a constant that should be secret', () => {
 });
 
 describe('the cost of a call', () => {
-  const SCHEMAS = `const ROLES = ['admin'];
+  const SCHEMAS = `const ROLES = Object.freeze(['admin']);
 const isRole = (name) => ROLES.includes(name);
 const schema = new Schema([ROLES, isRole]);
 const LIMIT = tool.format(1);
@@ -349,11 +350,6 @@ class A extends StateMachine { static list = []; @cmd({ input: schema, roles: RO
 
   it('does not include a library for which the user vouches', () => {
     expect(countLoads(`// decoraft-keep-loaded: it is slow\n${TOOL}${SCHEMAS}`, '[schema, next()]')).toBe(0);
-  });
-
-  it('does not include the other schemas of a library', () => {
-    const other = 'const other = new Schema(Reflect.toolLoaded?.());';
-    expect(countLoads(TOOL + other + SCHEMAS, 'schema')).toBe(2);
   });
 });
 

@@ -55,7 +55,7 @@ export const DETERMINISM: readonly Mutation[] = [
     name: 'a library stays loaded between calls',
     test: 'test/project/libraries.slow.test.ts',
     file: 'packages/decoraft/src/state-machine/modules/program.ts',
-    find: "call: new Planner('call', 'input'),",
-    replace: "call: new Planner('call'),",
+    find: "call: ['call', 'input'],",
+    replace: "call: ['call'],",
   },
 ];

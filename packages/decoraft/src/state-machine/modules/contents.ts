@@ -1,104 +1,105 @@
 /** Looks into a top-level value, without running any of its code. */
-import { getBytes, isObject } from '../../base/index.js';
 import { StateMachine } from '../api/machine.js';
 import { freezeConstant, isReference } from '../fields/object-graph.js';
 
 export interface Contents {
-  /** All keys and values that it reaches through data. A change of the data changes this list. */
+  /** All keys and values that it reaches through plain objects, arrays, Maps and Sets. */
   readonly parts: readonly unknown[];
   /** The objects that were opened for these. */
   readonly objects: readonly object[];
-  /** Whether it has a function or an instance of a class, which may have state that {@link parts} lacks. */
-  readonly hasCode: boolean;
-  /** Whether {@link freezeContents} protects all of it. */
+  /** Whether {@link freezeContents} protects all of it. A function or an instance may have hidden state. */
   readonly isFreezable: boolean;
 }
 
-const FREEZABLE_PROTOTYPES = new Set<unknown>([
+const CONTAINER_PROTOTYPES = new Set<unknown>([
   null,
   Object.prototype,
   Array.prototype,
   Map.prototype,
   Set.prototype,
 ]);
-const OTHER_DATA_PROTOTYPES = new Set<unknown>([Date.prototype, RegExp.prototype]);
 const CHANGING_METHODS = ['add', 'set', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
 
 export const isPrimitive = (value: unknown): boolean => !isReference(value);
 
-const isFreezable = (value: object): boolean => FREEZABLE_PROTOTYPES.has(Reflect.getPrototypeOf(value));
-
-/** Whether a value is an object whose whole state {@link readContents} can see. */
-export function isContainer(value: unknown): value is object {
+function isContainer(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false;
-  return (
-    isFreezable(value) ||
-    ArrayBuffer.isView(value) ||
-    OTHER_DATA_PROTOTYPES.has(Reflect.getPrototypeOf(value))
-  );
+  return CONTAINER_PROTOTYPES.has(Reflect.getPrototypeOf(value));
+}
+
+/** Whether a value is neither a function nor an instance of a class, apart from the built-in ones for data. */
+export function isData(value: unknown): boolean {
+  if (isPrimitive(value) || isContainer(value)) return true;
+  return value instanceof Date || value instanceof RegExp || ArrayBuffer.isView(value);
 }
 
 export function isMachineClass(value: unknown): value is Function {
   return typeof value === 'function' && value.prototype instanceof StateMachine;
 }
 
-export const STANDARD_SCHEMA = '~standard';
+/** Tells a function from a class, whose `prototype` is read-only. */
+export function isPlainFunction(value: unknown): value is Function {
+  return (
+    typeof value === 'function' && Reflect.getOwnPropertyDescriptor(value, 'prototype')?.writable !== false
+  );
+}
 
-/** See https://standardschema.dev. */
-export const isSchema = (value: unknown): boolean =>
-  !isPrimitive(value) && STANDARD_SCHEMA in (value as object);
-
-/** @param opensFunction Whether to include the properties and methods of a value that is a function. */
-export function readContents(value: unknown, opensFunction: boolean): Contents {
-  const parts = [value];
-  const objects = new Set<object>(isContainer(value) ? [value] : []);
-  if (opensFunction && typeof value === 'function') {
-    objects.add(value);
-    if (isObject(value.prototype)) objects.add(value.prototype);
-  }
+/** @param opened Objects whose properties count although they are not plain, such as a class. */
+export function readContents(values: readonly unknown[], opened: readonly object[] = []): Contents {
+  const parts = [...values];
+  const objects = new Set([...values.filter(isContainer), ...opened]);
   for (const object of objects)
     for (const part of listParts(object)) {
       parts.push(part);
       if (isContainer(part)) objects.add(part);
     }
-  const hasCode = parts.some((part) => !isPrimitive(part) && !isContainer(part));
-  return { parts, objects: [...objects], hasCode, isFreezable: !hasCode && [...objects].every(isFreezable) };
+  const isFreezable = parts.every((part) => isPrimitive(part) || isContainer(part));
+  return { parts, objects: [...objects], isFreezable };
 }
 
-function listParts(object: object): Iterable<unknown> {
-  if (Array.isArray(object)) return object;
-  if (isCollection(object)) return [...object.entries()].flat();
-  if (object instanceof Date) return [object.getTime()];
-  if (ArrayBuffer.isView(object)) return getBytes(object);
-  const parts = [];
+function listParts(object: object): readonly unknown[] {
+  const parts = isCollection(object) ? [...object.entries()].flat() : [];
   for (const key of Reflect.ownKeys(object)) {
     const { get, set, value } = Reflect.getOwnPropertyDescriptor(object, key)!;
-    parts.push(key, get ?? set ?? value);
+    if (!Array.isArray(object)) parts.push(key);
+    parts.push(get ?? set ?? value);
   }
   return parts;
 }
 
-/** Freezes a function or class, with its prototype. */
-export function freezeCode(code: Function): Function {
-  const contents = readContents(code, true);
-  contents.objects.forEach(allowOverrides);
-  freezeContents(contents);
-  return code;
+/** Whether nothing in a value can ever change. `Object.freeze` does not protect a Map or Set. */
+export function isImmutable(value: unknown): boolean {
+  if (!isContainer(value) || !Object.isFrozen(value)) return false;
+  const { isFreezable, objects } = readContents([value]);
+  return isFreezable && objects.every((object) => Object.isFrozen(object) && !isCollection(object));
 }
 
-/** A frozen property also forbids `this.run = this.run.bind(this)` in an heir. An accessor does not. */
-function allowOverrides(owner: object): void {
-  for (const [name, { value: inherited, writable }] of Object.entries(
-    Object.getOwnPropertyDescriptors(owner),
-  )) {
-    if (!writable || name === 'constructor') continue;
-    Reflect.defineProperty(owner, name, {
-      get: () => inherited,
-      set(value) {
-        Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
-      },
-    });
-  }
+/** Returns all that code can change in a function or an enum: it has no other state than its properties. */
+export function listProperties(value: object): readonly unknown[] {
+  const owners: unknown[] = typeof value === 'function' ? [value, value.prototype] : [value];
+  return owners.filter(isReference).flatMap((owner) => {
+    const properties = Reflect.ownKeys(owner).flatMap((key) => [
+      key,
+      ...Object.values(Reflect.getOwnPropertyDescriptor(owner, key)!),
+    ]);
+    return [Reflect.getPrototypeOf(owner), Object.isExtensible(owner), ...properties];
+  });
+}
+
+/** Freezes a function that has no added properties, or an enum. */
+export function freezeShallowly(value: object): void {
+  freezeConstant(value);
+  // A frozen prototype would also forbid `Child.prototype.constructor = Child`.
+  if (typeof value === 'function') Object.seal(value.prototype);
+}
+
+/** Freezes a class with its methods, and with the data that decorators have attached to it. */
+export function freezeMachineClass(type: Function): void {
+  const metadata: unknown = Reflect.get(
+    type,
+    Reflect.get(Symbol, 'metadata') ?? Symbol.for('Symbol.metadata'),
+  );
+  freezeContents(readContents([], [type, type.prototype, metadata].filter(isReference)));
 }
 
 /** Freezes the objects of a value, and the functions in them. */
@@ -107,12 +108,7 @@ export function freezeContents({ objects, parts }: Contents): void {
     for (const name of CHANGING_METHODS)
       if (name in object) Reflect.defineProperty(object, name, { value: refuseChange });
   for (const object of [...objects, ...parts.filter((part) => typeof part === 'function')])
-    if (!ArrayBuffer.isView(object)) freezeConstant(object);
-}
-
-/** `Object.freeze` alone does not protect a Map or Set. */
-export function isFrozen(object: object): boolean {
-  return Object.isFrozen(object) && (!isCollection(object) || object.clear === refuseChange);
+    freezeConstant(object);
 }
 
 function refuseChange(): never {

@@ -1,28 +1,10 @@
 /**
- * Runs all statements of a release once, in the order of JavaScript, and records what each does to the variables.
+ * Runs all statements of a release once, in the order of JavaScript, and records the variables that each uses.
  * The record only depends on the code, so it is the same on all replicas.
  */
 import { createFixedSources, type Sources } from '../realm/sources.js';
-import { type Contents, isMachineClass, isPrimitive, readContents } from './contents.js';
+import { isImmutable, isMachineClass, isPlainFunction, listProperties } from './contents.js';
 import type { Statement, Values, Variable } from './variables.js';
-
-/** The record of one statement. */
-export interface Trace {
-  readonly statement: Statement;
-  /** The variables that it has read, and those from which their values were made. It may have changed any. */
-  readonly reached: Set<Variable>;
-  /** The variables that it has declared or assigned. */
-  readonly assigned: Set<Variable>;
-  /** Whether it has run a statement such as `dayjs.extend(utc)`, perhaps within a function. */
-  hasEffects: boolean;
-  hasDrawnSecret: boolean;
-}
-
-interface Running {
-  readonly trace: Trace;
-  /** The parts of each reached variable before the statement could change them. */
-  readonly before: Map<Variable, Contents['parts']>;
-}
 
 /**
  * Returns the sources for code that loads once for all calls. Libraries such as cuid2 need `crypto` while they load,
@@ -38,29 +20,38 @@ export function createLoadingSources(onSecret?: () => void): Sources {
 }
 
 export class FirstEvaluation implements Values {
+  /** In the order in which the variables have received their first values. */
   readonly values = new Map<Variable, unknown>();
-  /** In the order in which the statements have ended. */
-  readonly traces: Trace[] = [];
-  readonly sources = createLoadingSources(() => (this.#running!.trace.hasDrawnSecret = true));
-  readonly #origins = new Map<Variable, Trace[]>();
+  readonly sources = createLoadingSources(() => (this.#running!.hasDrawnSecret = true));
+  /** In the order in which they have started. */
+  #statements: Statement[] = [];
   readonly #started = new Set<Statement>();
-  #running: Running | undefined;
+  readonly #reassigned = new Set<Variable>();
+  /** The properties that a value without other state had at the end of its declaration. */
+  readonly #firstProperties = new Map<Variable, readonly unknown[]>();
+  #running: Statement | undefined;
+
+  /** The statements that a call may have to run again, in their order. */
+  get statements(): readonly Statement[] {
+    return this.#statements.filter(({ assigned, kind }) => kind !== 'literal' || assigned.size > 0);
+  }
 
   /** Does nothing for a statement that has run already, because an earlier one has needed it. */
   run(statement: Statement): void {
     if (this.#started.has(statement)) return;
     this.#started.add(statement);
+    const count = this.#statements.push(statement);
     const outer = this.#running;
-    const { before, trace } = (this.#running = { trace: createTrace(statement), before: new Map() });
+    if (statement.kind === 'member') statement.owner = outer;
+    this.#running = statement;
     try {
       const values = statement.run();
-      statement.declared.forEach((variable, at) => this.write(variable, values![at]));
+      statement.declared.forEach((variable, at) => this.#declare(variable, values![at]));
     } finally {
       this.#running = outer;
     }
-    for (const [variable, parts] of before)
-      if (!areIdentical(parts, this.readContents(variable).parts)) this.#addOrigin(variable, trace);
-    statement.position = this.traces.push(trace);
+    statement.declaresMachine = [...statement.assigned].some((each) => isMachineClass(this.values.get(each)));
+    if (!statement.declaresMachine) this.#absorbMembers(statement, count);
   }
 
   read(variable: Variable): unknown {
@@ -69,58 +60,60 @@ export class FirstEvaluation implements Values {
     if (declaration) this.run(declaration);
     if (declaration && !this.values.has(variable))
       throw new ReferenceError(`${name} is used before it has a value; look for a cycle of imports`);
-    const running = this.#running!;
-    running.trace.statement.used.add(variable);
-    this.#reach(variable, running);
+    if (!this.values.has(variable)) this.#assign(variable, undefined);
+    this.#running!.used.add(variable);
     return this.values.get(variable);
   }
 
   write(variable: Variable, value: unknown): void {
-    const { trace } = this.#running!;
-    this.values.set(variable, value);
-    trace.assigned.add(variable);
-    trace.statement.used.add(variable);
-    this.#addOrigin(variable, trace);
+    // The declaration of a function must not overwrite the value later.
+    if (variable.declaration) this.run(variable.declaration);
+    this.#reassigned.add(variable);
+    this.#assign(variable, value);
   }
 
   noteEffect(): void {
-    this.#running!.trace.hasEffects = true;
+    this.#running!.hasEffects = true;
   }
 
-  /** Returns the statements that have declared, assigned or visibly changed a variable. */
-  listOrigins(variable: Variable): readonly Trace[] {
-    return this.#origins.get(variable) ?? [];
+  /** Whether any code has assigned a variable, other than by declaring it. */
+  isReassigned(variable: Variable): boolean {
+    return this.#reassigned.has(variable);
   }
 
-  readContents(variable: Variable): Contents {
-    return readContents(this.values.get(variable), variable.declaration?.kind === 'function');
+  /** Whether a variable is a symbol, frozen data, or a function or enum that still is as it was declared. */
+  isStateless(variable: Variable): boolean {
+    const before = this.#firstProperties.get(variable);
+    if (!before || this.isReassigned(variable)) return false;
+    return before.length === 0 || areIdentical(before, listProperties(this.values.get(variable) as object));
   }
 
-  #addOrigin(variable: Variable, trace: Trace): void {
-    const origins = this.listOrigins(variable);
-    if (!origins.includes(trace)) this.#origins.set(variable, [...origins, trace]);
+  #declare(variable: Variable, value: unknown): void {
+    const { kind } = this.#running!;
+    this.#assign(variable, value);
+    if (typeof value === 'symbol' || isImmutable(value)) this.#firstProperties.set(variable, []);
+    else if (kind === 'enum' || (kind === 'function' && isPlainFunction(value)))
+      this.#firstProperties.set(variable, listProperties(value as object));
   }
 
-  #reach(variable: Variable, running: Running): void {
-    const { before, trace } = running;
-    if (trace.reached.has(variable)) return;
-    trace.reached.add(variable);
-    if (trace.statement.hasCalls) before.set(variable, this.readContents(variable).parts);
-    const value = this.values.get(variable);
-    if (isPrimitive(value) || isMachineClass(value)) return;
-    for (const { reached, statement } of this.listOrigins(variable))
-      if (statement.kind !== 'library') for (const source of reached) this.#reach(source, running);
+  #assign(variable: Variable, value: unknown): void {
+    this.values.set(variable, value);
+    this.#running!.assigned.add(variable);
+    this.#running!.used.add(variable);
   }
-}
 
-function createTrace(statement: Statement): Trace {
-  return {
-    statement,
-    reached: new Set(),
-    assigned: new Set(),
-    hasEffects: statement.kind === 'effect',
-    hasDrawnSecret: false,
-  };
+  /** Each call declares an ordinary class again, with its decorators. So these are not statements of their own. */
+  #absorbMembers(statement: Statement, start: number): void {
+    const members = new Set(this.#statements.slice(start).filter(({ owner }) => owner === statement));
+    if (members.size === 0) return;
+    this.#statements = this.#statements.filter((each) => !members.has(each));
+    for (const { declared, hasDrawnSecret, hasEffects, used } of members) {
+      for (const variable of declared) variable.makeConstant(this.values.get(variable));
+      for (const variable of used) statement.used.add(variable);
+      statement.hasDrawnSecret ||= hasDrawnSecret;
+      statement.hasEffects ||= hasEffects;
+    }
+  }
 }
 
 function areIdentical(one: readonly unknown[], other: readonly unknown[]): boolean {

@@ -1,104 +1,95 @@
 /** Decides which values the calls may share. A shared value that changed would make replicas differ, so it is frozen. */
 import {
-  freezeCode,
   freezeContents,
-  isContainer,
-  isFrozen,
+  freezeShallowly,
+  isData,
   isMachineClass,
   isPrimitive,
+  readContents,
 } from './contents.js';
-import type { Trace } from './first-evaluation.js';
-import type { Loaded } from './setups.js';
+import type { FirstEvaluation } from './first-evaluation.js';
+import { findGroups, type Group } from './groups.js';
 import type { Lifetime, Statement, Variable } from './variables.js';
 
 /** Data with more keys and values is frozen and shared. Building this much takes about 10 µs. */
 const MAX_REBUILT_PARTS = 2_000;
 
-/** Sets `lifetime` of all variables. @throws TypeError For a constant that should be secret. */
-export function assignLifetimes(all: readonly Loaded[], traces: readonly Trace[]): void {
-  const independent = new Set(listIndependent(all));
-  const data = new Set([...independent].filter(isOwnData));
-  freezeTables(all, data);
-  for (const loaded of all) {
-    const { contents, value, variable } = loaded;
-    if (isMachineClass(value) || isPrimitiveConstant(loaded)) variable.makeConstant(value);
-    else if (data.has(loaded) && contents.objects.every(isFrozen)) variable.makeConstant(value);
-    else if (independent.has(loaded) && isStateless(variable))
-      variable.makeConstant(freezeCode(value as Function));
-    else variable.lifetime = chooseLifetime(loaded);
+const isConstant = ({ lifetime }: Variable): boolean => lifetime === 'constant';
+const isKept = ({ lifetime }: Variable): boolean => lifetime === 'kept';
+const isLibrary = ({ declaration }: Variable): boolean => declaration?.kind === 'library';
+const usesKept = ({ used }: Statement): boolean => [...used].some(isKept);
+
+/** Sets the lifetime and the set-up of all variables. @throws TypeError For a constant that should be secret. */
+export function assignLifetimes(evaluation: FirstEvaluation): void {
+  const { statements, values } = evaluation;
+  for (const [variable, value] of values) if (isMachineClass(value)) variable.makeConstant(value);
+  // A statement ends after those whose values it uses.
+  for (const declaration of new Set(Array.from(values.keys(), (variable) => variable.declaration)))
+    if (declaration) shareConstants(declaration, evaluation);
+  for (const { assigned } of statements.filter((statement) => statement.isKept))
+    for (const variable of assigned) if (!isConstant(variable)) variable.lifetime = 'kept';
+  const repeated = statements.filter((statement) => !statement.isKept);
+  const groups = findGroups(repeated, (variable) => variable.lifetime === 'call');
+  // Each choice depends on the values that the user keeps, and not on other choices.
+  const lifetimes = groups.map((group) => chooseLifetime(group, evaluation));
+  for (const [at, group] of groups.entries()) {
+    if (lifetimes[at] === 'call' && shareTable(group, evaluation)) continue;
+    for (const variable of group.variables) {
+      variable.lifetime = lifetimes[at]!;
+      variable.setup = group.statements;
+    }
   }
-  keepPlugins(all, traces);
+  for (const group of findGroups(statements, (variable) => !isConstant(variable)))
+    for (const variable of group.variables) variable.lastingSetup = group.statements;
 }
 
-/** A statement that runs again for another variable would write to a frozen value, or create a second one. */
-function listIndependent(all: readonly Loaded[]): readonly Loaded[] {
-  const counts = new Map<Statement, number>();
-  for (const each of all.flatMap(({ variable }) => variable.setup))
-    counts.set(each, (counts.get(each) ?? 0) + 1);
-  return all.filter(
-    ({ variable }) => variable.declaration && variable.setup.every((each) => counts.get(each) === 1),
-  );
-}
-
-function isOwnData({ contents, libraries, value }: Loaded): boolean {
-  return !isPrimitive(value) && contents.isFreezable && libraries.length === 0;
-}
-
-/** Freezes the data that would take long to build for each call, with the values whose objects it contains. */
-function freezeTables(all: readonly Loaded[], data: ReadonlySet<Loaded>): void {
-  const large = new Set(
-    all.filter(({ contents }) => contents.parts.length > MAX_REBUILT_PARTS).map(({ variable }) => variable),
-  );
-  for (const loaded of data) {
-    const { contents, sources, variable } = loaded;
-    const { hasCalls, kind } = variable.declaration!;
-    const isSlow =
-      kind === 'enum' || large.has(variable) || (hasCalls && sources.some((source) => large.has(source)));
-    if (!isSlow) continue;
-    const objects = new Set(contents.objects);
-    const related = all.filter(
-      (other) =>
-        sources.includes(other.variable) && other.contents.objects.some((object) => objects.has(object)),
-    );
-    // Otherwise `===` would tell an object in the table from the same object of a call.
-    if (related.every((other) => data.has(other)))
-      for (const each of [loaded, ...related]) freezeContents(each.contents);
+/** Shares the primitives of a declaration, and its functions, enums and frozen data if it never runs again. */
+function shareConstants(declaration: Statement, evaluation: FirstEvaluation): void {
+  const { declared, hasDrawnSecret, used } = declaration;
+  const { values } = evaluation;
+  for (const variable of declared) {
+    const value = values.get(variable);
+    // A symbol has an identity, like an object.
+    if (!isPrimitive(value) || typeof value === 'symbol' || evaluation.isReassigned(variable)) continue;
+    if (hasDrawnSecret && value !== undefined)
+      throw new TypeError(
+        `crypto has no random values while a module loads, but ${variable.name} needs one; create the value in a command`,
+      );
+    variable.makeConstant(value);
+  }
+  const others = [...used].filter((variable) => !isConstant(variable));
+  const isShareable = (variable: Variable): boolean =>
+    variable.declaration === declaration && evaluation.isStateless(variable);
+  if (hasDrawnSecret || !others.every(isShareable)) return;
+  for (const variable of others) {
+    const value = values.get(variable);
+    if (!isPrimitive(value)) freezeShallowly(value as object);
+    variable.makeConstant(value);
   }
 }
 
-/** Whether a variable is a function or class without added properties, and with such a base class. */
-function isStateless(variable: Variable): boolean {
-  const { declaration, setup } = variable;
-  if (declaration?.kind !== 'function' || setup.length > 1) return false;
-  return [...declaration.used].every((other) => other === variable || other.lifetime === 'constant');
+/** Freezes a group of plain data that would take long to build for each call. Returns whether it has done so. */
+function shareTable({ statements, variables }: Group, evaluation: FirstEvaluation): boolean {
+  if (statements.some(({ hasDrawnSecret }) => hasDrawnSecret)) return false;
+  if (!variables.every((variable) => variable.declaration && !evaluation.isReassigned(variable)))
+    return false;
+  const values = variables.map((variable) => evaluation.values.get(variable));
+  const contents = readContents(values);
+  if (!contents.isFreezable || contents.parts.length <= MAX_REBUILT_PARTS) return false;
+  freezeContents(contents);
+  variables.forEach((variable, at) => variable.makeConstant(values[at]));
+  return true;
 }
 
-function isPrimitiveConstant({ origins, sources, value, variable }: Loaded): boolean {
-  if (!variable.declaration || !isPrimitive(value)) return false;
-  // Each call creates the symbols of its objects again.
-  if (typeof value === 'symbol') return sources.length === 0;
-  if (value === undefined || !origins.some(({ hasDrawnSecret }) => hasDrawnSecret)) return true;
-  throw new TypeError(
-    `crypto has no random values while a module loads, but ${variable.name} needs one; create the value in a command`,
-  );
-}
-
-function chooseLifetime({ ancestors, contents, libraries, origins, value }: Loaded): Lifetime {
-  if (origins.some(({ statement }) => statement.isKept)) return 'kept';
-  const isOfLibrary = origins.some(({ statement }) => statement.kind === 'library');
-  if (!isOfLibrary && (libraries.length === 0 || !contents.hasCode)) return 'call';
-  // The comment covers the objects of the library, and not own data that contains some.
-  if (libraries.every(({ isKept }) => isKept) && !isContainer(value)) return 'kept';
-  return ancestors.some(({ hasDrawnSecret }) => hasDrawnSecret) ? 'call' : 'input';
-}
-
-/** After `marked.use(plugin)`, a call that computed `plugin` again would add it to a kept library again. */
-function keepPlugins(all: readonly Loaded[], traces: readonly Trace[]): void {
-  const variables = all.map(({ variable }) => variable);
-  const ofKept = new Set(variables.flatMap(({ lifetime, setup }) => (lifetime === 'kept' ? setup : [])));
-  for (const { hasEffects, statement } of traces) {
-    if (!hasEffects || !ofKept.has(statement)) continue;
-    for (const variable of variables)
-      if (variable.lifetime !== 'constant' && variable.setup.includes(statement)) variable.lifetime = 'kept';
-  }
+function chooseLifetime({ statements, variables }: Group, { values }: FirstEvaluation): Lifetime {
+  // A call that ran `marked.use(plugin)` again would add the plugin to a kept library again.
+  if (statements.some((statement) => statement.hasEffects && usesKept(statement))) return 'kept';
+  if (!variables.some(isLibrary) && !statements.some(usesKept)) return 'call';
+  // The comment covers the objects of the library, such as schemas, and not own data that contains some.
+  const isMadeByKept = (variable: Variable): boolean => {
+    const sources = [...(variable.declaration?.used ?? [])].filter((source) => !isConstant(source));
+    return !isData(values.get(variable)) && sources.some((source) => source !== variable);
+  };
+  if (!variables.some(isLibrary) && variables.every(isMadeByKept)) return 'kept';
+  return statements.some(({ hasDrawnSecret }) => hasDrawnSecret) ? 'call' : 'input';
 }

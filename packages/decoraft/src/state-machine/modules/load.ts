@@ -2,7 +2,7 @@ import { callGuard, DecoraftError } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { setRealm } from '../realm/realm.js';
 import { type ModuleCode, runModule } from '../fields/source-lines.js';
-import { freezeContents, isMachineClass, readContents } from './contents.js';
+import { freezeMachineClass, isMachineClass } from './contents.js';
 import { ModuleApi } from './module-api.js';
 import { Program } from './program.js';
 
@@ -57,7 +57,7 @@ export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[]
     for (const type of new Set(values)) {
       if (!isMachineClass(type) || foreign.has(type)) continue;
       setRealm(type, program);
-      freezeContents(readContents(type, true));
+      freezeMachineClass(type);
     }
   };
   program.evaluate(statements, adoptClasses);

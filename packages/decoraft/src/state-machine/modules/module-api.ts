@@ -1,13 +1,16 @@
 /** The object `$$module` in released code. Release files are never rewritten, so its members are a format. */
 import { isObject } from '../../base/index.js';
 import { isPlainObject } from '../../protocol/index.js';
-import { isMachineClass, isSchema, STANDARD_SCHEMA } from './contents.js';
+import { isMachineClass, isPrimitive } from './contents.js';
 import type { Program } from './program.js';
 import { Statement, type StatementKind, type Variable } from './variables.js';
 
 /** A variable, or something that released code reads like one. */
 type Binding = Readonly<Pick<Variable, 'value'>>;
 type AnyFunction = (...args: unknown[]) => unknown;
+
+/** See https://standardschema.dev. */
+const STANDARD_SCHEMA = '~standard';
 
 export class ModuleApi {
   /** In the order of the source. */
@@ -61,10 +64,11 @@ export class ModuleApi {
   }
 
   // The class of a machine outlasts the calls, because its instances do. So the following methods turn each value that
-  // it holds into a variable.
+  // it holds into a variable, and each part that runs code of the user into a statement.
 
   /** Returns the holder of the value of a static field. */
   staticValue(owner: Function, name: string, compute: () => unknown): Pick<Variable, 'value'> {
+    if (this.#program.isRepeatingMachine) return { value: undefined };
     return this.#isLasting(owner) ? this.#declare(`${owner.name}.${name}`, compute) : { value: compute() };
   }
 
@@ -76,11 +80,16 @@ export class ModuleApi {
     Object.defineProperty(owner, name, { ...access, configurable: true, enumerable: true });
   }
 
-  /** Returns the options of a decorator of Decoraft, among which `input` and `access` have code. */
-  options(compute: () => object): object {
+  staticBlock(owner: Function, run: () => void): void {
+    if (this.#isLasting(owner)) this.#declare(`a static block of ${owner.name}`, run).isReadByCalls = false;
+    else if (!this.#program.isRepeatingMachine) run();
+  }
+
+  /** Returns one or all options of a decorator of Decoraft, among which `input` and `access` have code. */
+  options(compute: () => unknown): unknown {
     if (!this.#program.firstEvaluation) return compute();
     const variable = this.#declare('the options of a decorator', compute);
-    return forward(this.#peek(variable), () => variable.value) as object;
+    return forward(this.#peek(variable), () => variable.value);
   }
 
   /** Returns the options of a table. Its instance outlasts the call, so each use of a function computes them again. */
@@ -90,27 +99,37 @@ export class ModuleApi {
 
   /** Returns a decorator of the user. If that replaces a method, as `@memoize` does, each call applies it again. */
   decorator(compute: () => AnyFunction): AnyFunction {
+    if (!this.#program.firstEvaluation) return this.#program.isRepeatingMachine ? () => undefined : compute();
+    const decorator = this.#declare('a decorator', compute);
+    decorator.isReadByCalls = false;
     return (...args) => {
-      if (!this.#program.firstEvaluation) return compute()(...args);
       const [target, context, descriptor] = args;
       const isStandard = isObject(context);
+      const isLegacyMethod = !isStandard && isObject(descriptor);
       const original = { ...(descriptor as PropertyDescriptor) };
-      // Only the first run may attach anything to the class.
-      const copyArguments = (): unknown[] =>
-        isStandard
-          ? [target, { ...context, metadata: {}, addInitializer() {} }]
-          : [createStandIn(target as object), context, { ...original }];
-      const variable = this.#declare('a decorated method', () => {
+      // The class is frozen after the first run, and already has its initializers.
+      const copyArguments = (): unknown[] => {
+        if (isStandard) return [target, { ...context, addInitializer() {} }];
+        return isLegacyMethod ? [target, context, { ...original }] : args;
+      };
+      const variable = this.#declare('a decorated member', () => {
         const given = this.#program.firstEvaluation ? args : copyArguments();
-        const result = compute()(...given);
-        return isStandard ? { value: result } : (result ?? given[2]);
+        const result = (decorator.value as AnyFunction)(...given);
+        return isLegacyMethod ? (result ?? given[2]) : result;
       });
-      const decorated = Object.entries(this.#peek(variable) as object).map(([key, first]) => {
-        const isReplaced = first !== (isStandard ? target : Reflect.get(original, key));
-        return [key, isReplaced ? forward(first, () => Reflect.get(variable.value as object, key)) : first];
+      const first = this.#peek(variable);
+      variable.isReadByCalls = false;
+      const forwardReplaced = (value: unknown, before: unknown, getCurrent: () => unknown): unknown => {
+        if (value === before || isPrimitive(value) || isMachineClass(value)) return value;
+        variable.isReadByCalls = true;
+        return forward(value, getCurrent);
+      };
+      if (!isLegacyMethod) return forwardReplaced(first, target, () => variable.value);
+      const properties = Object.entries(first as object).map(([key, value]) => {
+        const getCurrent = (): unknown => Reflect.get(variable.value as object, key);
+        return [key, forwardReplaced(value, Reflect.get(original, key), getCurrent)];
       });
-      const result: PropertyDescriptor = Object.fromEntries(decorated);
-      return isStandard ? result.value : result;
+      return Object.fromEntries(properties);
     };
   }
 
@@ -130,23 +149,11 @@ export class ModuleApi {
   }
 }
 
-/** Returns a class or prototype with the name and the methods of another, to which a decorator may attach anything. */
-function createStandIn(target: object): object {
-  const isStatic = typeof target === 'function';
-  const type = Object.defineProperty(function () {}, 'name', {
-    value: (isStatic ? target : target.constructor).name,
-  });
-  const standIn: object = isStatic ? type : type.prototype;
-  for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(target)))
-    if (typeof value === 'function' && name !== 'constructor') Reflect.set(standIn, name, value);
-  return standIn;
-}
-
 /** Returns a copy of a value, whose schemas and functions pass each use on to their current versions. */
 function forward(first: unknown, getCurrent: () => unknown): unknown {
   if (Array.isArray(first))
     return first.map((item, at) => forward(item, () => (getCurrent() as unknown[])[at]));
-  if (isSchema(first))
+  if (!isPrimitive(first) && STANDARD_SCHEMA in (first as object))
     return {
       get [STANDARD_SCHEMA]() {
         return Reflect.get(getCurrent() as object, STANDARD_SCHEMA);
@@ -159,7 +166,8 @@ function forward(first: unknown, getCurrent: () => unknown): unknown {
     );
   }
   if (typeof first !== 'function') return first;
-  return function (this: unknown, ...args: unknown[]): unknown {
-    return Reflect.apply(getCurrent() as AnyFunction, this, args);
-  };
+  // A proxy has the name and the other properties of the function.
+  return new Proxy(first, {
+    apply: (_first, receiver, args) => Reflect.apply(getCurrent() as AnyFunction, receiver, args),
+  });
 }

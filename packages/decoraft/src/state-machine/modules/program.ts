@@ -9,9 +9,11 @@
  *
  * 1. `load.ts` compiles the modules, which announce their statements through `module-api.ts`.
  * 2. `first-evaluation.ts` runs all statements once, and records the variables that each uses.
- * 3. `setups.ts` finds the statements that set each variable up. `lifetimes.ts` freezes the values that need no set-up
- *    again, such as functions. A call that uses only those pays nothing.
- * 4. Any other variable is computed at its first use, in the call's own `Scope`, with its clock and random numbers.
+ * 3. `lifetimes.ts` freezes the values that all calls can share, such as functions. A call that uses only those pays
+ *    nothing. `groups.ts` joins the statements that use the same other variable: these are its set-up.
+ * 4. At the first use of such a variable, a call runs its set-up in the call's own `Scope`.
+ *
+ * `docs/contributing/modules.md` follows an example through these steps.
  *
  * Logs depend on all behaviour in this folder: a change needs a new value of `ReleasedProgram.version`.
  */
@@ -20,10 +22,18 @@ import { createGlobals, type GlobalProperty } from '../realm/globals.js';
 import { findScopeSlot, onFault, type Realm, runInContext } from '../realm/realm.js';
 import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
-import { Planner, Scope } from './scope.js';
-import { assignSetups } from './setups.js';
-import { type Statement, Variable } from './variables.js';
+import { Scope } from './scope.js';
+import { type Lifetime, type Statement, Variable } from './variables.js';
 import { CallContext } from '../realm/context.js';
+
+/** For each kind of scope, the lifetimes of the variables that it computes itself. It borrows the others. */
+const COMPUTED = {
+  call: ['call', 'input'],
+  input: ['call'],
+  /** Decoraft reads static fields outside of any call, where no statement may run. */
+  outside: [],
+  lasting: ['call', 'input', 'kept'],
+} satisfies Record<string, readonly Lifetime[]>;
 
 /** The modules of one release in this process. */
 export class Program implements Realm {
@@ -36,13 +46,6 @@ export class Program implements Realm {
   readonly #variables = new Map<string, Variable>();
   /** The properties of global objects that statements have assigned, such as `globalThis.settings`. */
   readonly #globalVariables = new Map<GlobalProperty, Variable>();
-  readonly #planners = {
-    call: new Planner('call', 'input'),
-    input: new Planner('call'),
-    /** Decoraft reads static fields outside of any call, where no statement may run. */
-    outside: new Planner(),
-    lasting: new Planner('call', 'input', 'kept'),
-  };
   /** The values that calls borrow. */
   #lasting: Scope | undefined;
 
@@ -64,22 +67,27 @@ export class Program implements Realm {
       for (const statement of statements) evaluation.run(statement);
     });
     this.firstEvaluation = undefined;
-    this.#lasting = new Scope(this.#planners.lasting, this.#borrow, evaluation.values);
+    this.#lasting = new Scope(COMPUTED.lasting, this.#borrow, evaluation.values);
     onEvaluated(evaluation.values.values());
-    assignLifetimes(assignSetups(evaluation), evaluation.traces);
+    assignLifetimes(evaluation);
+  }
+
+  /** Whether a call runs the declaration of a machine again, for its effects. It drops the second class. */
+  get isRepeatingMachine(): boolean {
+    return (findScopeSlot(this)?.scope as Scope | undefined)?.running?.declaresMachine ?? false;
   }
 
   readonly #getValues = () => this.firstEvaluation ?? this.#getScope();
 
   #getScope(): Scope {
     const slot = findScopeSlot(this);
-    if (!slot) return new Scope(this.#planners.outside, this.#borrow);
-    slot.scope ??= new Scope(this.#planners[slot.isInput ? 'input' : 'call'], this.#borrow);
+    if (!slot) return new Scope(COMPUTED.outside, this.#borrow);
+    slot.scope ??= new Scope(COMPUTED[slot.isInput ? 'input' : 'call'], this.#borrow);
     return slot.scope as Scope;
   }
 
   #getLasting(): Scope {
-    return (this.#lasting ??= new Scope(this.#planners.lasting, this.#borrow));
+    return (this.#lasting ??= new Scope(COMPUTED.lasting, this.#borrow));
   }
 
   readonly #borrow = (variable: Variable): unknown => {

@@ -2,14 +2,14 @@
 
 /** The facts about a statement that only its source shows. Released code names them, so they are a format. */
 export type StatementKind =
-  /** Declares a function or class that has no state, apart from its properties. */
+  /** Declares functions, which have no state apart from their properties. In old releases, also a class. */
   | 'function'
   | 'enum'
   /** Declares values, and neither calls nor assigns anything. */
   | 'literal'
   /** Declares or assigns values, and may call anything. */
   | 'computed'
-  /** The same for a part of a class, such as a static field. */
+  /** A part of the class of a machine that runs code of the user, such as a static field or a decorator. */
   | 'member'
   /** Only runs for its effects, like `dayjs.extend(utc)`. */
   | 'effect'
@@ -23,21 +23,26 @@ export class Statement {
   readonly run: () => readonly unknown[] | undefined;
   /** Whether the user has written `decoraft-keep-loaded` before it. */
   isKept = false;
-  /** Its place in the order in which the statements have ended, when the release loaded. */
-  position = 0;
-  /** The variables that it has declared, read or assigned then. */
+
+  // The first evaluation sets the fields below.
+
+  /** The variables that it has declared, read or assigned, also through the functions that it has called. */
   readonly used = new Set<Variable>();
+  /** The variables that it has declared or assigned. */
+  readonly assigned = new Set<Variable>();
+  /** Whether it has run a statement such as `dayjs.extend(utc)`, perhaps within a function. */
+  hasEffects: boolean;
+  hasDrawnSecret = false;
+  declaresMachine = false;
+  /** Set for a member: the statement within which it has run. */
+  owner: Statement | undefined;
 
   constructor(kind: StatementKind, declared: readonly Variable[], run: Statement['run']) {
     this.kind = kind;
     this.declared = declared;
     this.run = run;
+    this.hasEffects = kind === 'effect';
     for (const variable of declared) variable.declaration = this;
-  }
-
-  /** Without a call or an assignment, a statement can neither change a value nor hide state in one. */
-  get hasCalls(): boolean {
-    return this.kind !== 'function' && this.kind !== 'enum' && this.kind !== 'literal';
   }
 }
 
@@ -65,6 +70,10 @@ export class Variable {
   declaration: Statement | undefined;
   /** The statements that must run before a call may see the value. */
   setup: readonly Statement[] = [];
+  /** The same for the scope from which calls borrow. It has copies of all that a kept value was made from. */
+  lastingSetup: readonly Statement[] = [];
+  /** False for a part of a class that only other statements read. */
+  isReadByCalls = true;
   lifetime: Lifetime = 'call';
   #constant: unknown;
   readonly #getValues: () => Values;
@@ -81,8 +90,6 @@ export class Variable {
   }
 
   set value(value: unknown) {
-    if (this.lifetime === 'constant')
-      throw new TypeError(`${this.name} is a constant; assign a field instead`);
     this.#getValues().write(this, value);
   }
 
