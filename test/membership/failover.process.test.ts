@@ -12,7 +12,7 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 describe('three processes', () => {
-  it('reject commands as unknown or unavailable without a majority, and lose no acknowledged command', async () => {
+  it('lose no acknowledged command, and acknowledge none without a majority', { tags: 'long' }, async () => {
     const users = await cluster.users();
     const outcomes = new Map<string, string>();
     const write = async (key: string, timeoutMs: number): Promise<void> => {

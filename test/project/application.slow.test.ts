@@ -95,7 +95,7 @@ it('refuses generated files of two branches, as a merge may leave them', () => {
   expect(runProgram(copy, `${IMPORTS} testMachine(new Part0());`)).toContain('as after a merge');
 });
 
-it('survives linters, formatters, licence headers and CRLF, but notices an edit', async () => {
+it('survives linters, formatters, headers and CRLF, but notices an edit', { tags: 'long' }, async () => {
   const copy = copyProject();
   const paths = [...readOutput(copy).keys()];
   const run = (line: string) => spawnSync(`npx ${line}`, { cwd: copy.root, shell: true, encoding: 'utf8' });

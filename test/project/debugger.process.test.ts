@@ -35,7 +35,7 @@ session.post('Debugger.enable');
 console.log('one Decoraft:', shelf.hasOneDecoraft());
 try { shelf.measure([]); } catch (error) { console.log(error.stack); }`;
 
-it('debuggers and stacks show the source of a draft, and of a release whose lines have moved', async () => {
+it('debuggers and stacks show the source of a draft, and of a moved release', { tags: 'long' }, async () => {
   const project = new Project({ [FILE]: SHELF, 'main.ts': PROGRAM });
   onTestFinished(() => project.remove());
   async function expectPauseAt(line: number): Promise<void> {

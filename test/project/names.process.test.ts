@@ -191,7 +191,7 @@ it('runs in the helpers for tests, and refuses a registration that contradicts a
   expect(await runProgram('src/helpers.ts')).toBe('passed');
 });
 
-it('calls all kinds of classes, and keeps the data when a class and its name change', async () => {
+it('calls all kinds of classes, and keeps their data through a rename', { tags: 'long' }, async () => {
   await project.decoraft('release');
   expect(await runProgram('src/calls.ts')).toBe('passed');
 

@@ -23,7 +23,7 @@ const BACKFILL = `private days = 0;
   @qry getDays(): number { return this.days; }
   override migrate(old: TicketState1): Partial<TicketState2> { return { days: old.rank * 7 }; }`;
 
-it('a list stays complete while a migration fills a field from its key', async () => {
+it('a list stays complete while a migration fills a field from its key', { tags: 'long' }, async () => {
   const { deploy, project, ticket } = await start();
   const types = "import type { TicketState1, TicketState2 } from './generated/ticket.state.js';";
   project.write({ [FILE]: types + TICKET.replace('@cmd', `${BACKFILL} @cmd`) });

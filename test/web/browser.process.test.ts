@@ -57,7 +57,7 @@ describe('the browser bundle', () => {
 });
 
 describe('a page in Chromium', () => {
-  it('writes, reads and receives every event once and in order while the leader is killed', async (context) => {
+  it('receives each event once while the leader is killed', { tags: 'long' }, async (context) => {
     const page = await openTestPage(context);
     const cluster = later(await ProcessCluster.start({ more: { origins: [server.origin] } }));
     // Chromium delays further WebSockets after each one that fails, so the nodes must run first.
@@ -81,12 +81,21 @@ describe('a page in Chromium', () => {
 
   it('is rejected if its origin is not allowed, and the node logs the origin and the reason', async (context) => {
     const page = await openTestPage(context);
-    const cluster = later(await ProcessCluster.start({ more: { origins: ['https://app.example.org'] } }));
-    const leader = await cluster.leader();
-    expect(await page.evaluate(`page.refusal(${JSON.stringify(leader.address)})`)).toMatch(
+    const logged: string[] = [];
+    const { address } = later(
+      await startNode({
+        id: 'a',
+        dataDir: ':memory:',
+        peers: await freePeers(['a']),
+        machines: {},
+        origins: ['https://app.example.org'],
+        logger: { log: (_level, message, fields) => void logged.push(message + JSON.stringify(fields)) },
+      }),
+    );
+    expect(await page.evaluate(`page.refusal(${JSON.stringify(address)})`)).toMatch(
       /^Unavailable: .*`origins`/,
     );
-    await expect.poll(() => leader.output).toContain(server.origin);
+    await expect.poll(() => logged.join()).toContain(server.origin);
   });
 
   it.for([

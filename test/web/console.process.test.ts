@@ -415,7 +415,7 @@ describe('the console in Chromium', () => {
     expect(page.console).toEqual([]);
   });
 
-  it('shows and changes a cluster through a node that does not lead', async (context) => {
+  it('shows and changes a cluster through a node that does not lead', { tags: 'long' }, async (context) => {
     const chromium = chromiumFor(context);
     // Long timeouts, so that a busy machine cannot cause an election.
     const options = { secret, settings: { electionTicks: 600 } };

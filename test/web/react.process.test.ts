@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { createElement } from 'react';
 import { prerenderToNodeStream } from 'react-dom/static';
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, type TestContext, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
@@ -40,10 +40,13 @@ async function start(origins: string[] = []) {
 const getTexts = (selector: string): string =>
   `[...document.querySelectorAll('${selector}')].map((each) => each.textContent)`;
 
-it.for([
-  ['18', './react/node_modules'],
-  ['19', '../../node_modules'],
-])('the hooks work with React %s in Chromium', async ([major, modules], context) => {
+it('the hooks work with React 19 in Chromium', (context) => tryHooks('19', '../../node_modules', context));
+
+it('the hooks work with React 18 in Chromium', { tags: 'long' }, (context) =>
+  tryHooks('18', './react/node_modules', context),
+);
+
+async function tryHooks(major: string, modules: string, context: TestContext): Promise<void> {
   const chromium = chromiumFor(context);
   const alias = { react: toPath(`${modules}/react`), 'react-dom': toPath(`${modules}/react-dom`) };
   const { code } = await bundle('test/web/react/page.tsx', undefined, {
@@ -73,7 +76,7 @@ it.for([
   await cluster.close();
   await node.close();
   await shown().toEqual(['reconnecting stale 3 [1,3] false InvalidArgument', '3.0', 'NotFound']);
-});
+}
 
 it('useCommand awaits a run of a workflow, and useLive follows it', async (context) => {
   const chromium = chromiumFor(context);

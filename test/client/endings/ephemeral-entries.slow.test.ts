@@ -69,7 +69,7 @@ describe('an ephemeral entry returns', () => {
     expect([await read(), world.warnings]).toEqual(['ada', []]);
   });
 
-  it('with thousands of others', async () => {
+  it('with thousands of others', { tags: 'long' }, async () => {
     const { others, own, world } = await start();
     await world.run(Promise.all(Array.from({ length: 5_000 }, (_, at) => own.set(`${at}`, at, EPHEMERAL))));
     await world.expire();

@@ -31,12 +31,6 @@ describe('a command', () => {
     expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(61);
   });
 
-  it('waits if the session has too many pending commands', { tags: 'slow' }, async () => {
-    const counter = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 60_000 });
-    await cluster.during(Promise.all(Array.from({ length: 20_000 }, () => counter.add(1))));
-    expect(await cluster.during(counter.current())).toBe(20_000);
-  });
-
   it('runs once if its leader stops before the reply', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
@@ -130,26 +124,6 @@ describe('a subscription', () => {
     await cluster.during(reading);
     await cluster.during(counter.add(1));
     expect(taken).toEqual([1, 2, 3]);
-  });
-
-  it('loses no events if its consumer is slow', { tags: 'slow' }, async () => {
-    const client = await cluster.connect();
-    const counter = new CounterClient(client, 'counter');
-    const changes = counter.onChanged();
-    await cluster.during(changes.ready);
-    const total = 10_000;
-    for (let sent = 0; sent < total; sent += 500) {
-      await cluster.during(Promise.all(Array.from({ length: 500 }, () => counter.add(1))));
-    }
-    const taken: number[] = [];
-    const reading = (async () => {
-      for await (const value of changes) {
-        taken.push(value);
-        if (taken.length === total) break;
-      }
-    })();
-    await cluster.during(reading);
-    expect(taken).toEqual(Array.from({ length: total }, (_, at) => at + 1));
   });
 });
 

@@ -25,7 +25,7 @@ async function decoraft(
   return `${code}: ${output.join('\n')}`;
 }
 
-it('splits from the command line, which then shows, calls and backs up the parts', async () => {
+it('the command line splits, and then shows, calls and backs up the parts', { tags: 'long' }, async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
   const backup = join(cluster.directory, 'backup');

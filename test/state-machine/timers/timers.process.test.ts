@@ -109,7 +109,7 @@ it('fires without any clients, once and at a single log index', { tags: 'long' }
   expect(await (await leases()).with({ consistency: 'linearizable' }).holderOf('lease-1')).toBeUndefined();
 });
 
-it('fires after the leader that accepted the command was killed', async () => {
+it('fires after the leader that accepted the command was killed', { tags: 'long' }, async () => {
   const leader = await cluster.leader();
   const fences = await acquire(3, 1_000);
   await leader.kill();

@@ -257,17 +257,10 @@ describe('the interceptors of a service', () => {
 });
 
 describe('names and IDs', () => {
-  test('names with equal hashes are rejected at registration', { tags: 'slow' }, () => {
-    const names = new Map<number, string>();
-    let pair: readonly [string, string] | undefined;
-    for (let index = 0; !pair; index++) {
-      const name = `service ${index}`;
-      const other = names.get(serviceId(name));
-      if (other !== undefined) pair = [other, name];
-      names.set(serviceId(name), name);
-    }
+  test('names with equal hashes are rejected at registration', () => {
     const server = new RpcServer({ address: '127.0.0.1:0' });
-    const [first, second] = pair;
+    // A search has found these two.
+    const [first, second] = ['service 208998', 'service 1244524'];
     server.register(first, echoService);
     expect(() => server.register(second, echoService)).toThrow(
       `services '${first}' and '${second}' share the ID ${serviceId(first)}`,
