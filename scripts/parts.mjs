@@ -67,6 +67,5 @@ export const BENCHMARKS = {
   snapshots: ['the slowest command during a snapshot', 'npx tsx bench/state/snapshots.ts'],
   steps: ['a run with many steps', 'npx tsx bench/state/steps.ts'],
   tables: ['a large table, against a small one', 'npx tsx bench/state/tables.ts'],
-  views: ['queries that filter or return 500 objects', 'npx tsx bench/state/views.ts'],
   upkeep: ['a split, a replay and a repair', 'npx tsx bench/application/upkeep.ts'],
 };

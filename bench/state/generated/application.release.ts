@@ -3,10 +3,7 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_7ce919ef2e9a } from '../releases/0003-7ce919ef2e9a.release.js';
-import { read as part_af37acca77ff } from '../releases/parts/bare-board-class.af37acca77ff.release.js';
-import { read as part_cbfd5bbf0c2d } from '../releases/parts/board-class.cbfd5bbf0c2d.release.js';
-import { read as part_bb6bd959b6b0 } from '../releases/parts/board-machine-ts.bb6bd959b6b0.release.js';
+import { read as release4_aaa601946b4a } from '../releases/0004-aaa601946b4a.release.js';
 import { read as part_18876de5a598 } from '../releases/parts/booking-class.18876de5a598.release.js';
 import { read as part_897a745c5677 } from '../releases/parts/bulk-class.897a745c5677.release.js';
 import { read as part_f172a79b8ea5 } from '../releases/parts/checkout-machine-ts.f172a79b8ea5.release.js';
@@ -21,18 +18,16 @@ import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dc
 
 export const application: Application = new Application({
   name: 'decoraft-state',
-  id: '7ce919ef2e9a',
-  number: 3,
+  id: 'aaa601946b4a',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release3_7ce919ef2e9a,
+    release4_aaa601946b4a,
   ],
   parts: {
-    'af37acca77ff': part_af37acca77ff,
-    'cbfd5bbf0c2d': part_cbfd5bbf0c2d,
     '18876de5a598': part_18876de5a598,
     '897a745c5677': part_897a745c5677,
     'af17128f0629': part_af17128f0629,
@@ -42,7 +37,6 @@ export const application: Application = new Application({
     '6d6084eb848a': part_6d6084eb848a,
     '22bfe95118f6': part_22bfe95118f6,
     '34109dcc103f': part_34109dcc103f,
-    'bb6bd959b6b0': part_bb6bd959b6b0,
     'f172a79b8ea5': part_f172a79b8ea5,
     '1fef043b0db2': part_1fef043b0db2,
   },
