@@ -93,6 +93,8 @@ async function createProject(cwd: string, clone: string, origin: string): Promis
   for (const path of ['src/key-value.machine.ts', 'src/generated', 'decoraft.lock.json'])
     rmSync(join(cwd, path), { recursive: true });
   cpSync(join(ROOT, 'examples/realworld/src'), join(cwd, 'src'), { recursive: true });
+  // The new project has only drafts, like one before its first deployment.
+  rmSync(join(cwd, 'src/releases'), { recursive: true });
   const [secret = ''] = /\w{64}/.exec(readFileSync(join(cwd, '.env'), 'utf8')) ?? [];
   write('peers.ts', `export const peers = ${JSON.stringify(await freePeers())};`);
   write(
