@@ -66,6 +66,9 @@ export interface SeedResult {
   readonly violation: { readonly broken: string; readonly message: string } | undefined;
 }
 
+/** Receives each event of a run. A scripted scenario injects its faults through `stage`. */
+type EventListener = (event: TraceEvent, stage: Stage) => void;
+
 /** The world of one seed. */
 export class Swarm {
   readonly #draws: Draws;
@@ -81,7 +84,7 @@ export class Swarm {
   #stage!: Stage;
 
   /** @param focus See {@link Draws}. Throws if it has an unknown name. */
-  constructor(seed: number, focus = '', onEvent?: (event: TraceEvent) => void) {
+  constructor(seed: number, focus = '', onEvent?: EventListener) {
     const draws = (this.#draws = new Draws(seed, focus));
     const features = drawFeatures(draws);
     const has = (this.#has = (feature) => features.some(({ name }) => name === feature));
@@ -181,7 +184,7 @@ export class Swarm {
     await this.#audit(context, stage);
   };
 
-  #createOptions(onEvent?: (event: TraceEvent) => void): TunedSimulationOptions {
+  #createOptions(onEvent?: EventListener): TunedSimulationOptions {
     const parts = this.#parts;
     const conditions = drawConditions({ draws: this.#draws, has: this.#has });
     const loyalForMs = (conditions.settings.tickMs * DEFAULT_SETTINGS.electionTicks) / 2;
@@ -212,7 +215,7 @@ export class Swarm {
       onEvent: (event) => {
         if (event.kind === 'split-phase') busyUntilMs = event.timeMs + BUSY_MS;
         for (const part of parts) part.observe?.(event);
-        onEvent?.(event);
+        onEvent?.(event, this.#stage);
       },
     };
   }

@@ -171,6 +171,11 @@ export class SimulatedNode {
     return this.#life?.node;
   }
 
+  /** The replicas of all groups, also while the node starts and replays its logs. */
+  get runningReplicas(): readonly RaftService[] {
+    return [...(this.#life?.groups?.values() ?? [])];
+  }
+
   /** The node's replicas of the placed group, and of the groups that splits have created. */
   get placed(): readonly RaftService[] {
     const replicas = [...(this.#life?.node?.groups.values() ?? [])].filter(
@@ -184,7 +189,7 @@ export class SimulatedNode {
   get runningPlaced(): readonly RaftService[] {
     const replicas = this.assembled
       ? this.placed
-      : [...(this.#life?.groups?.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
+      : this.runningReplicas.filter(({ group }) => group !== DEFAULT_GROUP);
     // A new replica may have crashed before it stored anything. Deleting its empty log loses no data.
     for (const { group, log, status } of replicas)
       if (!status && log && isEmptyLog(log)) this.#lastPlacedIds.delete(group);

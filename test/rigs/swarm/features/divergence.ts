@@ -65,7 +65,7 @@ class OddCall {
     if (!node) return this.finalFace;
     const isApplying = ({ appliedIndex, replica }: RaftService): boolean =>
       appliedIndex < index && replica.visibleIndex === index;
-    const raft = [node.raft!, ...node.placed].find(isApplying);
+    const raft = node.runningReplicas.find(isApplying);
     // A full node tries the command before it logs it.
     if (!raft) return USUAL;
     if (!this.first) {
