@@ -438,7 +438,8 @@ describe('a client that exceeds its share', () => {
       maxBufferedBytes: 200_000_000,
       maxServerBufferedBytes: 8_000_000,
     };
-    const { server, isFine } = await victim(limits, { log });
+    // By a real clock, a busy computer would postpone the requests, and the clients would outrun their responses.
+    const { server, isFine } = await victim(limits, { log }, new VirtualClock());
     const ended = () =>
       log.mock.calls.filter(([, , fields]) =>
         String(fields?.reason).includes('the server has too many unsent bytes'),
