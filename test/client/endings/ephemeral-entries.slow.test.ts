@@ -114,14 +114,12 @@ describe('an ephemeral entry reports its end, and does not return,', () => {
     const world = await World.start();
     const own = new ReplicatedMapClient(await world.connect(), 'map');
     const others = new ReplicatedMapClient(world.other, 'map');
-    await world.run(Promise.all([own.set('first', 1), others.set('first', 2)]));
-    const setting = own.set('api', 'ada', EPHEMERAL);
-    const replace = async (): Promise<void> => {
-      while (!(await others.compareAndSet('api', 'ada', 'carol')));
-    };
-    await world.run(Promise.all([setting, replace()]));
+    // Ada loses her network in the turn of the reply, so her request to subscribe only arrives later.
+    const replace = () => world.whileOffline(() => others.set('api', 'carol'));
+    await world.run(own.set('api', 'ada', EPHEMERAL).then(replace));
     await world.pass(2_000);
-    expect([await world.run(own.get('api')), world.warnings]).toEqual(['carol', reportOf('replaced')]);
+    expect(await world.run(own.get('api'))).toBe('carol');
+    expect(world.warnings).toEqual(reportOf('it was deleted or replaced'));
   });
 
   it('if more entries end at once than a subscription holds', async () => {

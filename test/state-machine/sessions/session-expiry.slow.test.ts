@@ -1,4 +1,5 @@
 import type { Cluster, DecoraftError } from 'decoraft/client';
+import { DEFAULT_WINDOW } from 'decoraft/internal/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
@@ -101,6 +102,17 @@ describe('an expired session', () => {
     expect(ends.slice(5)).toEqual(Array.from({ length: 5 }, () => EXPIRED));
     const value = await cluster.during(counter.with({ consistency: 'linearizable' }).current());
     expect(value).toBeLessThanOrEqual(1 + mayHaveHappened.length);
+  });
+
+  it('fails the commands that still wait for room in the window', async () => {
+    const { counter } = await connect();
+    await cluster.during(counter.add(1));
+    await silence();
+    const count = DEFAULT_WINDOW.maxInFlight + 5;
+    const outcomes = Array.from({ length: count }, () => getOutcome(counter.add(1)));
+    const queued = (await cluster.during(Promise.all(outcomes))).slice(-5);
+    expect(queued).toEqual(Array.from({ length: 5 }, () => EXPIRED));
+    expect(await cluster.during(counter.add(1))).toBe(2);
   });
 });
 

@@ -51,7 +51,7 @@ export const ENDINGS: readonly Mutation[] = [
   {
     name: 'a queued command runs in the next session',
     test: 'test/state-machine/sessions/session-expiry.slow.test.ts',
-    title: 'repeats none',
+    title: 'wait for room in the window',
     file: `${CLIENT}/commands/command-executor.ts`,
     find: '    if (this.#options.user !== undefined) return;\n',
     replace: '    if (this.#options) return;\n',
