@@ -413,17 +413,8 @@ export interface LibraryUseModel extends ReachedModel {
   readonly importer: string;
   /** `undefined` for the whole namespace. */
   readonly exported: string | undefined;
-  readonly call: LibraryCall | undefined;
   /** Whether it only computes a constant that has the comment `decoraft-keep-loaded`. */
   readonly isInKeptValue: boolean;
-}
-
-export interface LibraryCall {
-  /** The export and its members that lead to the function, such as `['default', 'uniqueId']`. */
-  readonly names: readonly string[];
-  readonly isNew: boolean;
-  /** Whether the result is a top-level value, as in `const createId = init()`. */
-  readonly isFactory: boolean;
 }
 
 export interface KeepLoadedModel {

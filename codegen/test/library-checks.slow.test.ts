@@ -6,12 +6,7 @@ const SLOW_START = `const start = process.cpuUsage();
 while (process.cpuUsage(start).user + process.cpuUsage(start).system < 3_000);`;
 const PACKAGES = {
   heavy: `${SLOW_START} export const parse = (text) => ({ text });`,
-  'heavy-ids': `${SLOW_START} let count = Math.random(); export const next = () => count++;`,
-  ids: `let count = 0;
-export const next = () => Date.now() + '-' + count++;
-export const sequence = (last = 0) => () => ++last;
-export const draw = () => Math.random() + '-' + count++;
-export const parse = (text) => (count++, text);`,
+  ids: 'export const next = () => 1;',
   lodash: 'export const uniqueId = () => ""; export default { uniqueId };',
 };
 const KEEP = '// decoraft-keep-loaded: a reason\n';
@@ -66,22 +61,6 @@ test('a slow package is not named if no call loads it, or if a comment allows it
   expect(check(KEEP + head, 'parse(item);')).toBe('');
   expect(check(`${head}${KEEP}const Item = parse('a');`, 'Item.text;')).toBe('');
   expect(check(head, 'parse(item);\nparse(item); // decoraft-allow library-slow: rare')).toBe('');
-});
-
-test('an unknown function that only counts is a warning, unlike others of its package', () => {
-  const check = createCheck();
-  const head = "import * as ids from 'ids';";
-  const warning = /^warning library-counts Shop.sell: .* can repeat.*crypto.randomUUID.*$/;
-  expect(check(head, 'ids.next();')).toMatch(warning);
-  expect(check(`${head} const take = ids.sequence();`, 'take();')).toMatch(warning);
-  expect(check(head, 'ids.draw(); ids.parse(item); ids.sequence()();')).toBe('');
-});
-
-test('a package that creates IDs must not stay loaded', () => {
-  const check = createCheck();
-  const head = "import { next } from 'heavy-ids';";
-  expect(check(head, 'next();')).toMatch(/library-slow .* Do not keep this package loaded/);
-  expect(check(KEEP + head, 'next();')).toMatch(/library-counts .* Remove `decoraft-keep-loaded`/);
 });
 
 test("lodash's uniqueId is refused under any name", () => {

@@ -235,7 +235,6 @@ const ALLOWABLE: ReadonlySet<string> = new Set([
   'query-changes-state',
   'context-outside-command',
   'deferred-command-public',
-  'library-counts',
   'library-slow',
   'type-unchecked',
   'type-partly-checked',

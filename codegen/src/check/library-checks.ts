@@ -1,6 +1,6 @@
-/** Each call loads its packages again. Reports those for which that is slow, or makes IDs repeat. */
+/** Each call loads its packages again. Reports those for which that is slow, and the known counters. */
 import { getPackageName } from '../bundler.js';
-import { type Behaviour, tryLibrary } from '../libraries/trial.js';
+import { measureLoadMs } from '../libraries/load-time.js';
 import type { ClassModel, KeepLoadedModel, LibraryUseModel, MachineModel } from '../model.js';
 import type { ModuleCache } from '../modules/cache.js';
 import type { Finding } from '../problem.js';
@@ -23,33 +23,27 @@ export function checkLibraries(classes: readonly ClassModel[], cache: ModuleCach
   const all = machines.flatMap((machine) => machine.libraryUses.map((use) => ({ ...use, machine })));
   const findings = [...new Set(all.map(({ specifier }) => specifier))].flatMap((specifier) => {
     const uses = all.filter((use) => use.specifier === specifier);
-    const { behaviours, loadMs } = tryLibrary(uses, cache);
     const isKept = kept.has(getPackageName(specifier));
-    const createsIds = behaviours.some((behaviour) => behaviour !== 'other');
     const loading = isKept ? [] : uses.filter((use) => !use.isInKeptValue);
     return [
-      ...uses.flatMap((use, at) => checkIds(use, behaviours[at]!, isKept || use.isInKeptValue)),
-      ...checkSpeed(loading, loadMs, createsIds),
+      ...uses.flatMap((use) => checkCounter(use, isKept || use.isInKeptValue)),
+      ...(loading.length > 0 ? checkSpeed(loading, measureLoadMs(uses, cache)) : []),
     ];
   });
   return [...comments.flatMap(checkComment), ...findings];
 }
 
-function checkIds(use: Use, behaviour: Behaviour, isKept: boolean): readonly Finding[] {
+/** A node in development finds other counters, by their use: see Decoraft's `features/checks/counters.ts`. */
+function checkCounter(use: Use, isKept: boolean): readonly Finding[] {
   const { specifier } = use;
+  if (!KNOWN_COUNTER.test(`${specifier} ${use.exported} ${use.text}`)) return [];
   const counts = `uses a counter of ${specifier}, which starts again in each call, so its values can repeat`;
   const remembers = `takes IDs from ${specifier}, which stays loaded, so a counter or a pool in it would differ between nodes`;
-  const problem = isKept ? remembers : counts;
-  if (KNOWN_COUNTER.test(`${specifier} ${use.exported} ${use.text}`))
-    return [{ code: 'impure-counter', ...describe(use, problem), remedy: UNIQUE_IDS }];
-  if (behaviour === 'other' || (behaviour === 'draws' && !isKept)) return [];
-  const remedy =
-    behaviour === 'counts' ? UNIQUE_IDS : 'Remove `decoraft-keep-loaded`, or use `crypto.randomUUID()`.';
-  return [{ code: 'library-counts', ...describe(use, problem), remedy }];
+  return [{ code: 'impure-counter', ...describe(use, isKept ? remembers : counts), remedy: UNIQUE_IDS }];
 }
 
 /** Reports an import once for the whole application. */
-function checkSpeed(uses: readonly Use[], loadMs: number, createsIds: boolean): readonly Finding[] {
+function checkSpeed(uses: readonly Use[], loadMs: number): readonly Finding[] {
   const allowed = uses.find(isAllowedToBeSlow);
   // An allowance must not become unused on a faster computer.
   const use = allowed ?? (loadMs >= SLOW_LOAD_MS ? uses[0] : undefined);
@@ -61,9 +55,8 @@ function checkSpeed(uses: readonly Use[], loadMs: number, createsIds: boolean): 
   const others = [...new Set(uses.map(getSubject))].filter((subject) => subject !== place.subject);
   const more = others.length > 3 ? ` and ${others.length - 3} more` : '';
   const also = others.length > 0 ? `; also in ${others.slice(0, 3).join(', ')}${more}` : '';
-  const remedy = createsIds
-    ? 'Use `crypto.randomUUID()`. Do not keep this package loaded: it creates IDs, so it may have a counter.'
-    : 'Import a smaller part of it, or check arguments with `@cmd({ input })`. If no call changes anything in the package, write `// decoraft-keep-loaded: <reason>` before its import.';
+  const remedy =
+    'Import a smaller part of it, or check arguments with `@cmd({ input })`. If the package creates no IDs, and no call changes anything in it, write `// decoraft-keep-loaded: <reason>` before its import.';
   return [{ code: 'library-slow', ...place, message: place.message + also, remedy }];
 }
 

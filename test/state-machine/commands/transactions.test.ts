@@ -124,17 +124,13 @@ it('no command adds more to the weight of a state than it reports', { tags: 'sam
 /**
  * Compares replicas with one whose failing commands throw before their first step.
  *
- * @returns Reports of the development checks, and proxies that are left in the state.
+ * @returns The proxies that are left in the state.
  */
 function runRandomMachine(seed: number): readonly unknown[] {
-  const reports: unknown[] = [];
   const create = (type: typeof Plain): Plain => Object.assign(new type(), { isExotic: seed % 3 === 0 });
   const plain = create(Plain);
   const first = createReplica(plain);
-  const second = createReplica(
-    create(Plain),
-    seed % 5 === 0 ? { onNondeterminism: (report) => void reports.push(report) } : {},
-  );
+  const second = createReplica(create(Plain));
   const log = new Log([createReplica(create(Reference)), first, second]);
   log.call('subscribe', 'onStep');
   for (let at = 1; at < 4; at++) log.call('command', 'run', seed * 8 + at, NEVER);
@@ -153,7 +149,7 @@ function runRandomMachine(seed: number): readonly unknown[] {
     () => log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId,
   );
   log.append({ kind: 'expire-sessions', sessions });
-  return [...reports, ...findProxies(plain)];
+  return findProxies(plain);
 }
 
 function findProxies(machine: StateMachine): readonly unknown[] {

@@ -277,12 +277,10 @@ function createReplicas(
   count = 3,
 ): (script: Script) => unknown {
   const create = (at: number): ActiveReplica => {
-    const options = at === 1 ? { onNondeterminism: (report: unknown) => void reports.push(report) } : {};
-    const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue }, options);
+    const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
     replica.register('box', hasKeys ? entities(type, at === 1 ? { cacheBytes: 0 } : {}) : new type());
     return replica;
   };
-  const reports: unknown[] = [];
   const replicas = Array.from({ length: count }, (_, at) => create(at));
   let index = 0;
   const append = (proposal: Proposal) => {
@@ -292,7 +290,6 @@ function createReplicas(
       state: replica.snapshot(),
     }));
     for (const other of others) deepStrictEqual(other, first);
-    deepStrictEqual(reports, []);
     if (count > 2) (replicas[2] = create(2)).restore(first!.state);
     return first!.outcome;
   };

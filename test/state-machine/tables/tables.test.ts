@@ -44,16 +44,11 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect(log.read(list)).toEqual(before);
   });
 
-  it('a command that runs again, with a checkpoint or as a check, writes once', () => {
-    const paths: string[] = [];
-    const log = new TableLog(create, {
-      onNondeterminism: ({ path }) => paths.push(path),
-    });
+  it('a command that runs again with a checkpoint writes once', () => {
+    const log = new TableLog(create);
     let runs = 0;
     log.run(({ kept, words }) => void [runs++, words.set(words.size, 'once'), Object.freeze(kept)]);
-    expect([runs, log.read(({ words }) => words.size), paths]).toEqual([3, 1, []]);
-    log.run(({ values }) => values.set('run', runs++));
-    expect([log.read(({ values }) => values.get('run')), paths]).toEqual([3, ['.values[0].value']]);
+    expect([runs, log.read(({ words }) => words.size)]).toEqual([2, 1]);
   });
 
   it('a snapshot keeps the size of a table from its own moment', () => {

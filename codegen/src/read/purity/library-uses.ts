@@ -1,16 +1,16 @@
 /** Finds the uses of packages, and the comments that keep them loaded. `check/library-checks.ts` judges them. */
 import { ts } from 'ts-morph';
-import type { KeepLoadedModel, LibraryCall, LibraryUseModel } from '../../model.js';
+import type { KeepLoadedModel, LibraryUseModel } from '../../model.js';
 import { isKeptLoaded } from '../../modules/statements.js';
 import type { LocateNode } from '../positions.js';
 import type { Comment } from './comments.js';
 import { getNodeModule } from './impure-apis.js';
 import { findSpecifier, isAlias, type Symbols } from './symbols.js';
-import { isConstant, isModuleVariable } from './syntax.js';
+import { isConstant } from './syntax.js';
 
 const NOT_A_LIBRARY = /^(?:\.|@?decoraft(?:\/|$))/;
 
-export interface LibraryUse extends Pick<LibraryUseModel, 'call' | 'exported' | 'importer' | 'specifier'> {
+export interface LibraryUse extends Pick<LibraryUseModel, 'exported' | 'importer' | 'specifier'> {
   /** The imported name with its members, such as `_.uniqueId`. */
   readonly node: ts.Node;
 }
@@ -24,7 +24,7 @@ export function findLibraryUse(name: ts.Identifier, symbols: Symbols): LibraryUs
   let node: ts.Node = name;
   for (; ts.isPropertyAccessExpression(node.parent); node = node.parent) names.push(node.parent.name.text);
   const importer = declaration.getSourceFile().fileName;
-  return { node, specifier, importer, exported: names[0], call: readCall(node, names) };
+  return { node, specifier, importer, exported: names[0] };
 }
 
 function findPackageImport(name: ts.Identifier, symbols: Symbols) {
@@ -49,12 +49,6 @@ function isPackage(specifier: ts.StringLiteral, symbols: Symbols): boolean {
 function listImportedNames(declaration: ts.Node): string[] {
   if (ts.isImportOrExportSpecifier(declaration)) return [(declaration.propertyName ?? declaration.name).text];
   return ts.isImportClause(declaration) ? ['default'] : [];
-}
-
-function readCall(callee: ts.Node, names: readonly string[]): LibraryCall | undefined {
-  const { parent: call } = callee;
-  if (!ts.isCallOrNewExpression(call) || call.expression !== callee) return undefined;
-  return { names, isNew: ts.isNewExpression(call), isFactory: isModuleVariable(call.parent) };
 }
 
 /** Whether a declaration is a constant such as `ms('1h')`, which is computed once for all calls. */

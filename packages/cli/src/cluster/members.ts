@@ -7,6 +7,7 @@ import {
   describeStaged,
   DIFFERING_STATES,
   FAILING_SNAPSHOTS,
+  DEPENDS_ON_COUNTER,
   type ApplicationRelease,
   type BackupState,
   type GroupInfo,
@@ -29,7 +30,7 @@ export const statusCommand = defineClusterCommand({
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
     'responds, follows the same leader and has its state, the group waits for no decision on a call, and every placed ' +
-    'group has a leader. Also exits with 1 while snapshots fail, or the states of members differ.',
+    'group has a leader. Also exits with 1 while snapshots fail, the states of members differ, or a command depends on a counter in a package.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
     const survey = await admin.survey();
@@ -51,7 +52,8 @@ export const statusCommand = defineClusterCommand({
   }),
 });
 
-const isSerious = (problem: string): boolean => problem === FAILING_SNAPSHOTS || problem === DIFFERING_STATES;
+const isSerious = (problem: string): boolean =>
+  problem === FAILING_SNAPSHOTS || problem === DIFFERING_STATES || problem.includes(DEPENDS_ON_COUNTER);
 
 function listProblems(info: GroupInfo): readonly string[] {
   const { deadLetters, hasFailedEntities, pausedMachines = [], workflowsWithPausedRuns = [] } = info;
@@ -215,11 +217,13 @@ function toStatus({ nodes, view }: ClusterSurvey) {
   const isWorking = ({ divergence, leader, sick }: (typeof members)[number]): boolean =>
     view.role === 'leader' && leader === view.id && !sick && divergence?.isResolved !== false;
   const working = voters.filter(isWorking);
+  const counters = [...new Set(nodes.flatMap(({ info }) => info?.counters ?? []))];
   return {
     healthy:
       view.role === 'leader' &&
       !view.undecided &&
       !view.dispute &&
+      counters.length === 0 &&
       members.every((each) => isWorking(each) && !each.snapshotsFail),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
@@ -227,6 +231,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     commitIndex: view.commitIndex,
     undecidedIndex: view.undecided?.index ?? null,
     dispute: view.dispute ?? null,
+    counters,
     members,
     applications: view.applications,
     machines: view.machines,
@@ -303,7 +308,7 @@ function summarizeHealthy({ applications, backup, leader, members }: Status, ail
 }
 
 /** Names the most urgent problem, and the next step. */
-function summarizeProblem({ dispute, leader, members, undecidedIndex }: Status): string {
+function summarizeProblem({ counters, dispute, leader, members, undecidedIndex }: Status): string {
   const listIds = (isAffected: (member: Status['members'][number]) => boolean): string =>
     members
       .filter(isAffected)
@@ -322,6 +327,7 @@ function summarizeProblem({ dispute, leader, members, undecidedIndex }: Status):
   if (divergedIds) return `Degraded: the state of ${divergedIds} differs. ${AFTER_DIVERGENCE}`;
   if (sickIds) return `Degraded: the disk of ${sickIds} is full or slow. Repair it, or replace the node.`;
   if (unsavedIds) return `Degraded: on ${unsavedIds}, ${FAILING_SNAPSHOTS}.`;
+  if (counters.length > 0) return counters.map((message) => `Faulty code: ${message}.`).join('\n');
   return `Degraded: not all members follow ${leader}. Start them, or read their logs.`;
 }
 

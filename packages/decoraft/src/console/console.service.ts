@@ -358,7 +358,7 @@ export function findProblems(group: ConsoleGroup, backup: BackupState | undefine
   else if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
   if (group.node?.snapshots.isFailing) problems.push(FAILING_SNAPSHOTS);
   problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
-  problems.push(...group.replica.tables.describeFailed());
+  problems.push(...group.replica.tables.describeFailed(), ...group.replica.counters.problems);
   if (backup?.problem) problems.push(`backup: ${backup.problem}`);
   if (backup && !backup.problem && backup.ageMs > HIGH_BACKUP_AGE_MS)
     problems.push(`backup: incomplete for ${Math.round(backup.ageMs / 1_000)} s`);

@@ -1,6 +1,5 @@
 import { hasCode } from '../base/index.js';
 import type { SnapshotMetadata } from '../raft/index.js';
-import type { NondeterministicCommand } from '../state-machine/index.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { InvariantViolated, type Operation } from './checkers/history.js';
 import { assertLinearizable } from './checkers/linearizability.js';
@@ -71,7 +70,9 @@ export function createEqualStateCheck(
   const checkedIndexes = new Map<string, number>();
   let hashCount = 0;
   let isSmall = true;
-  const check = ({ id, raft }: NodeProbe): void => {
+  const check = (node: NodeProbe): void => {
+    const { id, raft } = node;
+    assertNoCounter(node);
     // Before the group has activated its machines, no command runs, and the initial state may differ between
     // builds.
     if (Object.keys(raft.versions).length > 0) hashes.applied(id, raft.appliedIndex, raft.stateHash);
@@ -108,23 +109,16 @@ function createDivergenceError({ id, raft }: NodeProbe): InvariantViolated {
   });
 }
 
-/** A node found a command with different results when repeated. */
-export function createNondeterminismError(
-  node: string,
-  differed: NondeterministicCommand,
-): InvariantViolated {
-  const { command, first, index, machine, path, second, what } = differed;
-  const place = path === '' ? what : `${what} at ${path}`;
-  return new InvariantViolated({
-    fact: 'repeatable-commands',
-    finding:
-      what === 'rollback'
-        ? `${machine}.${command} at index ${index} on ${node} threw but changed ${machine}${path}; keep all state in its fields`
-        : `${machine}.${command} at index ${index} on ${node} is not deterministic: repeated with the same state and ` +
-          `context, ${place} changed from ${first} to ${second}`,
-    nodes: [node],
-    indexes: [index],
-  });
+/** @throws InvariantViolated If a node has found a command that depends on a counter in a package. */
+function assertNoCounter({ id, raft }: NodeProbe): void {
+  const [finding] = raft.groupStatus.replica.counters.problems;
+  if (finding !== undefined)
+    throw new InvariantViolated({
+      fact: 'repeatable-commands',
+      finding,
+      nodes: [id],
+      indexes: [raft.appliedIndex],
+    });
 }
 
 /**

@@ -24,7 +24,6 @@ import {
 } from '../server/index.js';
 import type { StateMachine } from '../state-machine/index.js';
 import { durableReplicaStore, durableStorage } from '../storage/index.js';
-import { createNondeterminismError } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
 import { NodeDisk } from './node-disk.js';
 import type { AccessOptions, Machines, SimulationOptions } from './options.js';
@@ -400,7 +399,6 @@ export class SimulatedNode {
         },
         (groups) => (life.groups = groups),
       );
-      life.node.raft.on('nondeterminism', (differed) => world.fail(createNondeterminismError(id, differed)));
       if (this.#hasForgotten) this.#assertStaysOut(life.node.raft);
       this.#hasStarted = true;
     } catch (error) {

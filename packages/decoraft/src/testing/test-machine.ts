@@ -35,7 +35,6 @@ import {
   getOperations,
   getStatedName,
   type IndexRef,
-  type NondeterministicCommand,
   readStack,
   type RegisteredMachine,
   Replica,
@@ -174,10 +173,8 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * checked and pass their `input` schemas, values are copied, and errors are those that a client receives, so
  * generated error guards work. After a bug such as a `TypeError`, the error's stack begins in the machine's code.
  *
- * The development checks of a node are always on. A query that changes the state throws. Commands run a
- * second time on a copy; after a difference, that command and all later ones throw `Internal`. All calls
- * are compared while the state has less than 1 KiB, and the first 100 of each method while it has less than
- * 16 KiB. Larger states are compared for some calls, and states above 1 MB for none.
+ * The development checks of a node are always on. A query that changes the state throws. If a command depends on a
+ * counter in a package, that command and all later ones throw `Internal`.
  *
  * As on a node, the bundle of the class runs: its release, or the draft that `decoraft generate` has written.
  * Mocks of modules and changes to the given instance do not reach it.
@@ -243,7 +240,7 @@ class MachineDriver implements TestMachineControls {
         project: testProject,
         onBug: (bug) => this.#bugs.push(bug),
         beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
-        onNondeterminism: (differed) => (this.#defect ??= toNondeterminismError(differed)),
+        onCounter: (message) => (this.#defect ??= new DecoraftError('Internal', message)),
       },
     );
     this.#replica.register(name, machine);
@@ -461,16 +458,6 @@ function unwrap(outcome: Outcome): unknown {
   const value = bytes.length === 0 ? undefined : decodeValue(bytes);
   if (outcome.kind === 'value') return value;
   throw new DecoraftError(outcome.code, outcome.message, { data: value });
-}
-
-function toNondeterminismError(differed: NondeterministicCommand): DecoraftError {
-  const { command, first, machine, path, second, what } = differed;
-  const message =
-    what === 'rollback'
-      ? `${machine}.${command} threw but changed ${machine}${path} from ${second} to ${first}; keep all state in its fields`
-      : `${machine}.${command} is not deterministic: ${what}${path} was ${first}, and ${second} in a second run; ` +
-        'use only arguments, fields and this.context';
-  return new DecoraftError('Internal', message, { data: differed });
 }
 
 /** Replaces advice about nodes, which a unit test does not have. */

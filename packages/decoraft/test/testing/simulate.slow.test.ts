@@ -11,7 +11,7 @@ import {
   type Workload,
 } from '../../src/testing/index.js';
 import { countAndRead, counterRun } from './support/counter-run.js';
-import { ClockCounter, CounterClient, ForgetfulCounter, ProcessCounter } from './support/machines.js';
+import { ClockCounter, CounterClient, ForgetfulCounter } from './support/machines.js';
 
 // Simulates whole clusters on shared cores.
 vi.setConfig({ testTimeout: 300_000 });
@@ -182,14 +182,6 @@ describe('bugs are found', () => {
     // After the leader's own entry and the clients' sessions.
     expect(first).toEqual([expect.any(Number)]);
     expect(first[0]).toBeLessThan(16);
-  });
-
-  it('a command that differs when repeated, even with a single node', async () => {
-    const machines = { counter: () => new ProcessCounter() };
-    const failure = await catchFailure({ machines, workload: countAndRead, faults: 'none', nodes: 1 });
-    expect(failure.broken).toBe('repeatable-commands');
-    expect(failure.message).toContain('counter.add at index ');
-    expect(failure.message).toContain('its result changed from ');
   });
 
   it('with the same result in every run', async () => {

@@ -1,7 +1,6 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../src/state-machine/index.js';
 import { testMachine } from '../../src/testing/index.js';
-import { ClockCounter, ProcessCounter } from './support/machines.js';
 
 class Visits extends StateMachine {
   private readonly sessions: number[] = [];
@@ -95,11 +94,4 @@ it('reports mistakes of the test and of the machine', () => {
   visits.ring('a', 0);
   expect(() => visits.$advance(1)).toThrow('a delay above 0');
   expect(() => visits.ring('function', 1)).toThrow('cannot be encoded: a function');
-});
-
-it('throws for a command that is not deterministic, every time', () => {
-  const counter = testMachine(new ClockCounter());
-  for (const amount of [1, 2])
-    expect(() => counter.add(amount)).toThrow('ClockCounter.add is not deterministic: state.at');
-  expect(() => testMachine(new ProcessCounter()).add(1)).toThrow('not deterministic: result');
 });

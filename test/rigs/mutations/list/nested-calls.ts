@@ -65,13 +65,6 @@ export const NESTED_CALLS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'nested calls: the determinism check changes receivers twice',
-    test: PROGRAMS,
-    file: `${MACHINE}/transaction/transaction.ts`,
-    find: 'this.changes.instances.length === 1 && ',
-    replace: '',
-  },
-  {
     name: 'nested calls: a live join misses the entities that it has read',
     test: LIVE,
     file: `${MACHINE}/transaction/nested-calls.ts`,

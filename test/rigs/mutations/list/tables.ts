@@ -7,8 +7,8 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
     file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
-    find: 'this.tables = group.tables.open(original, rows);',
-    replace: `this.tables = obstacles[original.name + original.key] ??= group.tables.open(original, rows);
+    find: 'this.tables = group.tables.open(machine, rows);',
+    replace: `this.tables = obstacles[machine.name + machine.key] ??= group.tables.open(machine, rows);
       changes.rows = this.tables?.changes ?? rows;`,
     test: 'test/state-machine/tables/tables.test.ts',
   },

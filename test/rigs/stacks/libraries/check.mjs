@@ -67,7 +67,7 @@ void test('the generator releases a machine with the libraries', async () => {
   const output = await reader.run('npx decoraft release');
   for (const slow of ['bson', 'lodash', 'zod'])
     assert.match(output, new RegExp(`loads ${slow} in each call`));
-  assert.doesNotMatch(output, /library-counts|loads (dayjs|date-fns|nanoid|valibot) /);
+  assert.doesNotMatch(output, /loads (dayjs|date-fns|nanoid|valibot) /);
 });
 
 void test('three different computers store the same results', async () => {

@@ -257,6 +257,7 @@ export class GroupService implements Service {
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.deadLetters.size,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
+      counters: node.replica.counters.problems,
       pausedMachines: node.replica.pauses.names,
       workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
       hasPendingUpgrades: this.#upgrades.isWaiting(node),

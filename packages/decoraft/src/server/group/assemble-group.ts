@@ -44,7 +44,7 @@ import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
 import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
-import { type NondeterministicCommand, Replica, shareStack } from '../../state-machine/index.js';
+import { Replica, shareStack } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
 import { HistoryExpiry } from '../history/history-expiry.js';
@@ -244,7 +244,7 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
 }
 
 function createState(
-  { events, server, settings }: GroupOptions,
+  { server, settings }: GroupOptions,
   { logger }: HostPorts,
   meters: GroupMeters,
   serviceCalls: ServiceCallDuty,
@@ -271,12 +271,7 @@ function createState(
         meters.addBug(bug);
         if (isDevelopment) shareStack(bug);
       },
-      ...(isDevelopment && {
-        onNondeterminism(differed: NondeterministicCommand) {
-          logNondeterminism(logger, differed);
-          emitSafely(() => events.emit('nondeterminism', differed));
-        },
-      }),
+      ...(isDevelopment && { onCounter: (message: string) => logger.log('error', message) }),
     },
   );
   // A command does not say whose data it has.
@@ -327,15 +322,4 @@ function createClockDuty({ events }: GroupOptions): Duty {
       if (jump) emitSafely(() => events.emit('clockJumped', jump));
     },
   };
-}
-
-function logNondeterminism(logger: Logger, differed: NondeterministicCommand): void {
-  const { command, first, machine, path, second, what, ...where } = differed;
-  const message =
-    what === 'rollback'
-      ? `${machine}.${command} threw but changed ${machine}${path} from ${second} to ${first}; ` +
-        'keep all state in the fields of the machine'
-      : `${machine}.${command} is not deterministic: when repeated from the same state, its ${what}` +
-        `${path === '' ? '' : ` at ${path}`} changed from ${first} to ${second}`;
-  logger.log('error', message, where);
 }

@@ -2,12 +2,7 @@ import type { DecoraftError } from '../../base/index.js';
 import { EventEmitter } from '../../base/index.js';
 import type { ClockJump, NodeState } from '../../host/index.js';
 import type { CallsDiffered, GroupMember } from '../../protocol/index.js';
-import type {
-  DivergenceFound,
-  MachineUpgraded,
-  MigrationFailed,
-  NondeterministicCommand,
-} from '../../state-machine/index.js';
+import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../../state-machine/index.js';
 
 /** Events of a group on this node. An error thrown by a listener becomes an uncaught exception. */
 export interface RaftEvents {
@@ -32,12 +27,6 @@ export interface RaftEvents {
    *   `found.minority` names those that differ from the majority, if there is one.
    */
   diverged: (found: CallsDiffered | DivergenceFound) => void;
-  /**
-   * A command had another result when it was repeated on a copy of the state, so replicas will diverge. Only
-   * checked in development (`NODE_ENV` is not `production`). The result of the first run counts. Emitted once
-   * per location. Also emitted if a command threw and was not rolled back.
-   */
-  nondeterminism: (differed: NondeterministicCommand) => void;
   /**
    * The group has switched to another release of a machine or another operation table, or it keeps the
    * current version because `migrate` failed. Emitted on all nodes at the same index; a node that receives

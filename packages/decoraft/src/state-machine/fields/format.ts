@@ -158,7 +158,7 @@ export function* getChildren(owner: Container): Iterable<readonly [PathSegment, 
 }
 
 /** Formats one segment of a path, see {@link pathTo}. */
-export function describeSegment(owner: Container, segment: PathSegment): string {
+function describeSegment(owner: Container, segment: PathSegment): string {
   if (owner instanceof Map) return describeMapSegment(owner as Map<unknown, unknown>, Number(segment));
   if (owner instanceof Set) return ` (element ${segment})`;
   if (typeof segment === 'number') return `[${segment}]`;

@@ -61,7 +61,7 @@ export function isOrdinaryClass(prototype: object): boolean {
 }
 
 /** The source texts of an instance's class and its superclasses, up to {@link StateMachine}. */
-export function* getClassSources(instance: StateMachine): Iterable<string> {
+function* getClassSources(instance: StateMachine): Iterable<string> {
   let prototype = Object.getPrototypeOf(instance) as object | null;
   while (prototype && prototype !== StateMachine.prototype) {
     const made: unknown = Object.hasOwn(prototype, 'constructor') ? prototype.constructor : undefined;

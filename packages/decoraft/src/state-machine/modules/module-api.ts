@@ -54,6 +54,8 @@ export class ModuleApi {
 
   statement(kind: StatementKind, declared: readonly Variable[], run: Statement['run']): Statement {
     const statement = new Statement(kind, declared, run);
+    const isOfPackage = kind === 'library' || this.#name.startsWith('node_modules/');
+    if (isOfPackage && !this.#name.includes('@decoraft/')) statement.packageName = this.#name;
     this.statements.push(statement);
     return statement;
   }

@@ -20,6 +20,7 @@
 import { withoutTimeLimit } from '../../base/index.js';
 import { createGlobals, type GlobalProperty } from '../realm/globals.js';
 import { findScopeSlot, onFault, type Realm, runInContext } from '../realm/realm.js';
+import type { ScopeSlot } from '../realm/sources.js';
 import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
 import { Scope } from './scope.js';
@@ -82,8 +83,22 @@ export class Program implements Realm {
   #getScope(): Scope {
     const slot = findScopeSlot(this);
     if (!slot) return new Scope(COMPUTED.outside, this.#borrow);
-    slot.scope ??= new Scope(COMPUTED[slot.isInput ? 'input' : 'call'], this.#borrow);
+    slot.scope ??= this.#createScope(slot);
     return slot.scope as Scope;
+  }
+
+  #createScope({ isInput, packages }: ScopeSlot): Scope {
+    const scope = new Scope(COMPUTED[isInput ? 'input' : 'call'], this.#borrow);
+    if (!packages) return scope;
+    const seen = new Set<Variable>();
+    scope.onRead = (variable) => {
+      if (seen.has(variable)) return;
+      seen.add(variable);
+      const isKept = variable.lifetime === 'kept';
+      for (const { packageName: name } of isKept ? variable.lastingSetup : variable.setup)
+        if (name !== undefined) packages.push({ name, isKept });
+    };
+    return scope;
   }
 
   #getLasting(): Scope {

@@ -10,6 +10,8 @@ export class Scope implements Values {
   readonly globalVariables = new Map<GlobalProperty, Variable>();
   /** The innermost statement that is running. */
   running: Statement | undefined;
+  /** Receives each variable that is read. */
+  onRead: ((variable: Variable) => void) | undefined;
   readonly #values: Map<Variable, unknown>;
   readonly #started = new Set<Statement>();
   readonly #lifetimes: readonly Lifetime[];
@@ -27,6 +29,7 @@ export class Scope implements Values {
   }
 
   read(variable: Variable): unknown {
+    this.onRead?.(variable);
     const value = this.#values.get(variable);
     if (value !== undefined || this.has(variable)) return value;
     if (!this.#lifetimes.includes(variable.lifetime)) return this.#borrow(variable);

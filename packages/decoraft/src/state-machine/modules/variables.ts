@@ -23,6 +23,8 @@ export class Statement {
   readonly run: () => readonly unknown[] | undefined;
   /** Whether the user has written `decoraft-keep-loaded` before it. */
   isKept = false;
+  /** The name of its module, if that is a library or a file of a package other than Decoraft's. */
+  packageName: string | undefined;
 
   // The first evaluation sets the fields below.
 

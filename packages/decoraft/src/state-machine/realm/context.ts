@@ -8,15 +8,7 @@
  * blocks. That does no harm, because the end of the outermost call restores everything: see `runInContext`.
  */
 import type { ForbiddenScope, Principal } from '../../base/index.js';
-import { createFixedSources, PROCESS_SOURCES, type Sources } from './sources.js';
-
-/** The place for the top-level values of one call, or of all calls of a run. */
-export interface ScopeSlot {
-  /** Set at the first use of such a value. */
-  scope?: object;
-  /** Whether the call runs input schemas, which share their libraries. */
-  readonly isInput?: boolean;
-}
+import { createFixedSources, PROCESS_SOURCES, type ScopeSlot, type Sources } from './sources.js';
 
 export interface QueryCaller {
   readonly principal: Principal | undefined;

@@ -19,8 +19,8 @@
 import { callGuard, exchangeForbiddenScope, findLackingResource } from '../../base/index.js';
 import type { Globals } from './globals.js';
 import { installMethods, restoreMethods } from './prototypes.js';
-import { createFixedSources } from './sources.js';
-import { CallContext, getContext, type ScopeSlot, setContext } from './context.js';
+import { createFixedSources, type ScopeSlot, type Sources } from './sources.js';
+import { CallContext, getContext, setContext } from './context.js';
 
 export interface Realm {
   readonly globals: Globals;
@@ -52,7 +52,12 @@ export const getNativeClone = (): typeof structuredClone => nativeClone;
 /** Returns `undefined` outside of the calls of this realm. */
 export function findScopeSlot(realm: Realm): ScopeSlot | undefined {
   const context = getContext();
-  return realm === context.realm ? (context.slot ??= {}) : undefined;
+  return realm === context.realm ? (context.slot ??= createSlot(realm, context.sources)) : undefined;
+}
+
+/** Returns a place for the top-level values of code with these sources. It is empty, except in a check of development. */
+export function createSlot(realm: Realm | undefined, sources: Sources): ScopeSlot {
+  return (realm && getContext().sources.lender?.lendSlot(realm, sources)) ?? {};
 }
 
 /** Drops the top-level values of the running call, before its code runs once more. */

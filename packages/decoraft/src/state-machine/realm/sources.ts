@@ -11,6 +11,31 @@ export interface Sources {
   fillSecret?(bytes: Uint8Array): void;
   /** Serves `ref`. Missing for code that replicas run at different moments, such as a constructor. */
   readonly entities?: EntityCaller | undefined;
+  /** Whether the code has taken a random value from a seed. */
+  readonly hasDrawn?: boolean;
+  readonly lender?: SlotLender | undefined;
+}
+
+/** The place for the top-level values of one call, or of all calls of a run. */
+export interface ScopeSlot {
+  /** Set at the first use of such a value. */
+  scope?: object;
+  /** Whether the call runs input schemas, which share their libraries. */
+  readonly isInput?: boolean;
+  /** If present, it receives the packages that the call uses. */
+  readonly packages?: PackageUse[];
+}
+
+export interface PackageUse {
+  readonly name: string;
+  /** See `Statement.isKept`. */
+  readonly isKept: boolean;
+}
+
+/** Supplies the top-level values of a command and its nested calls, in place of empty ones. */
+export interface SlotLender {
+  /** @param sources Those of the code that receives the slot. */
+  lendSlot(realm: object, sources: Sources): ScopeSlot;
 }
 
 /** An operation that `ref` names. */
@@ -42,7 +67,7 @@ const KEYS_BLOCK = 2 ** 31;
 const ZERO_KEY = new Uint8Array(KEY_BYTES);
 
 /** For code whose output enters the log, and which no replica repeats: input schemas. */
-export const PROCESS_SOURCES: Required<Omit<Sources, 'entities'>> = {
+export const PROCESS_SOURCES: Required<Pick<Sources, 'fillSecret' | 'now' | 'random'>> = {
   now: () => Date.now(),
   random: () => Math.random(),
   fillSecret(bytes) {
@@ -80,13 +105,19 @@ interface SeededCall {
 export class SeededSources implements Sources {
   readonly now: () => number;
   readonly entities: EntityCaller | undefined;
+  readonly lender: SlotLender | undefined;
   readonly #call: SeededCall;
   #streams: { readonly numbers: KeyStream; readonly secrets: KeyStream } | undefined;
 
-  constructor(call: SeededCall, now: () => number, entities?: EntityCaller) {
+  constructor(call: SeededCall, now: () => number, entities?: EntityCaller, lender?: SlotLender) {
     this.now = now;
     this.entities = entities;
+    this.lender = lender;
     this.#call = call;
+  }
+
+  get hasDrawn(): boolean {
+    return this.#streams !== undefined;
   }
 
   random(): number {

@@ -7,6 +7,7 @@
  */
 import {
   areEqualBytes,
+  NO_BYTES,
   DecoraftError,
   type OrderedKey,
   type RowKey,
@@ -21,6 +22,7 @@ import {
   type SortedMap,
 } from '../../rows/index.js';
 import { initialRows } from '../fields/table-fields.js';
+import type { Digest } from '../fields/digest.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { Directory, TableHead } from './directory.js';
 import { findKeyStart, VALUES } from './keys.js';
@@ -47,8 +49,7 @@ interface Claim {
   readonly duplicateMark: RowKey;
 }
 
-/** A changed row of a table. It has no bytes if it is deleted. */
-type TableRow = readonly [table: string, key: OrderedKey, bytes: Uint8Array | undefined];
+type TableRow = readonly [table: string, key: OrderedKey];
 
 export class RowChanges {
   /** The calls of `set`, `delete` and `clear` so far, and the size of their rows. A command has limits for both. */
@@ -68,6 +69,11 @@ export class RowChanges {
   /** @throws DecoraftError `AlreadyExists`, which names neither the key nor its holder. */
   assertUnique(): void {
     for (const draft of this.#drafts) draft.assertUnique();
+  }
+
+  /** Adds the rows that {@link commit} would store to a digest. */
+  addTo(digest: Digest): void {
+    for (const draft of this.#drafts) draft.addTo(digest);
   }
 
   commit(): void {
@@ -126,12 +132,12 @@ export class Draft {
     return this.#rows.size === 0 ? this.store.scan(range, expectedCount) : this.#merge(range, expectedCount);
   }
 
-  /** Yields the changed rows of one instance's tables, in the order of their first writes. */
-  *listTableRows({ after, before }: DirectoryChange): Iterable<TableRow> {
+  /** Yields the keys of the changed rows of one instance's tables, in the order of their first writes. */
+  *#listTableRows({ after, before }: DirectoryChange): Iterable<TableRow> {
     const heads = [...after.heads, ...before.heads];
-    for (const [key, change] of this.#rows) {
+    for (const key of this.#rows.keys()) {
       const head = heads.find(({ prefix }) => key.startsWith(prefix + VALUES));
-      if (head) yield [head.name, decodeKey(key, findKeyStart(key))[0], change.after];
+      if (head) yield [head.name, decodeKey(key, findKeyStart(key))[0]];
     }
   }
 
@@ -146,12 +152,16 @@ export class Draft {
     }
   }
 
+  addTo(digest: Digest): void {
+    for (const [key, { after }] of this.#rows) digest.addText(key).addBytes(after ?? NO_BYTES);
+  }
+
   /** Stores the changes, and passes them to a replay, to live queries, to a split and to the digest. */
   commit(): void {
     const { store } = this;
     const { beforeRowChange } = store.listeners;
     for (const change of beforeRowChange ? this.directories : [])
-      for (const [table, key] of this.listTableRows(change)) beforeRowChange!(change.machine, table, key);
+      for (const [table, key] of this.#listTableRows(change)) beforeRowChange!(change.machine, table, key);
     // A sum, because the order of the writes has no effect.
     let hash = 0;
     for (const [key, { after, before }] of this.#rows) {

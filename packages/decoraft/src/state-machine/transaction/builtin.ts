@@ -2,8 +2,8 @@ import { CallContext } from '../realm/context.js';
 import { findRealm, runInContext } from '../realm/realm.js';
 import { SeededSources } from '../realm/sources.js';
 import type { CommandPosition } from '../replica/common/position.js';
-import type { Invocation, Trace } from '../replica/execution/invocation.js';
-import { Obstacles } from '../replica/execution/obstacles.js';
+import type { Invocation } from '../replica/execution/invocation.js';
+import type { Obstacles } from '../replica/execution/obstacles.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import { Changes } from './changes.js';
 import { callMethod, checkAccess, type Command, observe } from './command.js';
@@ -16,7 +16,6 @@ import { NestedCalls } from './nested-calls.js';
  * the method, which runs once and calls no other entity.
  */
 export class BuiltinCommand implements Command {
-  readonly isRepeatable = true;
   readonly group: CommandGroup;
   readonly machine: RegisteredMachine;
   readonly invocation: Invocation;
@@ -42,7 +41,7 @@ export class BuiltinCommand implements Command {
     const changes = new Changes(group, obstacles);
     changes.add(machine, invocation).meter = group.features.openMeter?.(this);
     try {
-      observe(this, (trace) => runMethod(changes, trace));
+      observe(this, () => runMethod(changes));
     } catch (thrown) {
       // The changed fields remain, and may refer to the new rows and timers.
       changes.rows.commit();
@@ -53,19 +52,12 @@ export class BuiltinCommand implements Command {
     commit(changes);
     return changes;
   }
-
-  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void {
-    const changes = new Changes(this.group, new Obstacles(this.position));
-    changes.add(copy, this.invocation, this.machine);
-    runMethod(changes, trace);
-  }
 }
 
-function runMethod(changes: Changes, trace: Trace | undefined): void {
+function runMethod(changes: Changes): void {
   const { invocation, machine, obstacles, position } = changes.first;
   const sources = new SeededSources(position, () => position.time);
   const context = new CallContext(findRealm(machine.instance), sources, invocation.method.where);
-  changes.trace = trace;
   obstacles.canRollBack = false;
   runInContext(context, () => callMethod(changes, context));
 }

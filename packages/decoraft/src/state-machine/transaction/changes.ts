@@ -6,7 +6,7 @@ import { Digest } from '../fields/digest.js';
 import type { CommandPosition } from '../replica/common/position.js';
 import type { NotifyingCommand } from '../replica/events/bind-events.js';
 import { subscriptionKey } from '../replica/events/event-keys.js';
-import type { Invocation, Trace } from '../replica/execution/invocation.js';
+import type { Invocation } from '../replica/execution/invocation.js';
 import type { Obstacles } from '../replica/execution/obstacles.js';
 import type { OpenTables } from '../replica/execution/open-tables.js';
 import { Requests } from '../replica/execution/requests.js';
@@ -40,7 +40,6 @@ class Totals {
 export class Changes {
   readonly group: CommandGroup;
   readonly obstacles: Obstacles;
-  trace: Trace | undefined;
 
   /** The instance of the command, and then the entities whose commands it has called. */
   readonly instances: InstanceChange[] = [];
@@ -74,9 +73,23 @@ export class Changes {
     return (this.#context ??= createContext(this.obstacles.position));
   }
 
-  /** @param original Owns the rows, if `machine` is a copy of it. */
-  add(machine: RegisteredMachine, invocation: Invocation, original = machine): InstanceChange {
-    const change = new InstanceChange(this, machine, invocation, original);
+  /**
+   * Adds all that a commit would store or publish to a digest. Must follow `prepare`, and the run must then roll back.
+   * Unlike the digest of calls, this one is not a format.
+   */
+  addTo(digest: Digest): void {
+    digest.addBytes(this.result).addWord(this.eventDigest?.value ?? 0);
+    this.rows.addTo(digest);
+    for (const { fields, isDestroyed, machine, newOwner, requests } of this.instances) {
+      const receivers = requests?.messages.map(({ key, range }) => [key, range]);
+      digest.addText(JSON.stringify([machine.id, machine.key, isDestroyed, newOwner, receivers]));
+      fields.addChangesTo(digest);
+      requests?.addRequestsTo(digest);
+    }
+  }
+
+  add(machine: RegisteredMachine, invocation: Invocation): InstanceChange {
+    const change = new InstanceChange(this, machine, invocation);
     this.instances.push(change);
     return change;
   }
@@ -107,12 +120,7 @@ export class InstanceChange implements Running, NotifyingCommand {
   /** Set if a command has called {@link declareOwner}. */
   newOwner: string | undefined;
 
-  constructor(
-    changes: Changes,
-    machine: RegisteredMachine,
-    invocation: Invocation,
-    original: RegisteredMachine,
-  ) {
+  constructor(changes: Changes, machine: RegisteredMachine, invocation: Invocation) {
     const { group, instances, obstacles, rows } = changes;
     this.changes = changes;
     this.group = group;
@@ -120,7 +128,7 @@ export class InstanceChange implements Running, NotifyingCommand {
     this.position = instances.length === 0 ? obstacles.position : { ...obstacles.position, isNested: true };
     this.invocation = invocation;
     this.machine = machine;
-    this.tables = group.tables.open(original, rows);
+    this.tables = group.tables.open(machine, rows);
   }
 
   get context(): CommandContext {
@@ -151,7 +159,6 @@ export class InstanceChange implements Running, NotifyingCommand {
         .addBytes(encodedParameters)
         .addBytes(encoded ?? NO_BYTES);
     }
-    changes.trace?.noteEvent({ event: event.name, parameters, value });
     const notification = subscriptions.encodeIfObserved(source.id, id, () => {
       const all = source.key === undefined ? parameters : [source.key, ...parameters];
       return { key: subscriptionKey(source.id, id, all), ordinal, value: encoded ?? codec.encode(value) };

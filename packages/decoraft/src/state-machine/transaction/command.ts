@@ -1,14 +1,13 @@
 import { rethrowFault } from '../../base/index.js';
 import { reportBug } from '../fields/bugs.js';
 import type { CallContext } from '../realm/context.js';
-import type { Trace } from '../replica/execution/invocation.js';
 import { checkReplySize } from '../replica/execution/replies.js';
-import type { RuleRunner, VerifiedCommand } from '../replica/registry/seams.js';
+import type { BegunCommand, RuleRunner } from '../replica/registry/seams.js';
 import type { Changes } from './changes.js';
 import type { CommandGroup } from './group.js';
 
 /** A command whose instance is awake. These steps are the same with and without a rollback. */
-export interface Command extends VerifiedCommand {
+export interface Command extends BegunCommand {
   readonly group: CommandGroup;
 }
 
@@ -25,14 +24,12 @@ export function checkAccess({ group, invocation, machine, position }: Command, r
   if (message?.isGuarded) guard.check(request, rules);
 }
 
-/** Calls `perform` once, for the metrics and the checks of development. */
-export function observe(command: Command, perform: (trace?: Trace) => void): void {
-  const { commandVerifier } = command.group.features;
+/** Calls `perform`, for the metrics and the report of a bug. */
+export function observe(command: Command, perform: () => void): void {
   const { name, observer } = command.invocation.method;
   observer?.started();
   try {
-    if (commandVerifier) commandVerifier.run(command, perform);
-    else perform();
+    perform();
   } catch (thrown) {
     observer?.ended(true);
     reportBug(command.machine, name, thrown);
@@ -43,9 +40,8 @@ export function observe(command: Command, perform: (trace?: Trace) => void): voi
 
 /** Calls the method of the first instance, and keeps its result. `context` must be the current one. */
 export function callMethod(changes: Changes, context: CallContext): void {
-  const { first, trace } = changes;
+  const { first } = changes;
   const { invocation, machine, position } = first;
-  trace?.begin(changes);
   context.instance = machine.instance;
   context.command = first;
   context.tables = first.tables;

@@ -34,7 +34,7 @@ export function assertRoomForEvents(
     if (sink.isActive) sink.assertRoom(source, invocation.method.name, events, cause !== 'client');
 }
 
-/** Does all that can still fail, and makes the fields final. Must run in the realm of the first instance. */
+/** Does all that can still fail. Must run in the realm of the first instance. */
 export function prepare(changes: Changes): void {
   const { first, instances } = changes;
   for (const change of instances) {
@@ -43,7 +43,6 @@ export function prepare(changes: Changes): void {
   }
   checkCharges(changes);
   changes.rows.assertUnique();
-  for (const change of instances) finishFields(change);
 }
 
 /** Checks that the user has room for the changes of all entities, and for the command as a whole. */
@@ -74,7 +73,8 @@ function prepareInOwnRealm(change: InstanceChange): void {
   runInContext(context, () => prepareFields(change));
 }
 
-function finishFields(change: InstanceChange): void {
+/** Makes the fields of an instance final. Must follow {@link prepare}. */
+export function finishFields(change: InstanceChange): void {
   const { fields, group, record } = change;
   rethrowFault();
   fields.commit();

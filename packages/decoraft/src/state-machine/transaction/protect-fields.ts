@@ -39,7 +39,7 @@ export interface ProtectedFields {
   rollBack(): void;
 }
 
-/** For Decoraft's own machines without rollback, and for copies. */
+/** For Decoraft's own machines without rollback, and for the copy of a rehearsal. */
 export const UNPROTECTED: ProtectedFields = {
   prepare() {},
   commit() {},

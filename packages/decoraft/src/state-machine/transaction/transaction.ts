@@ -35,12 +35,11 @@
  * *joins* the same changes. No entity commits before all have passed their checks. `nested-calls.ts` makes the call.
  *
  * The same steps serve runs that never commit: a full node rehearses a command to see whether it adds data, and
- * development repeats it on a copy to see whether it is deterministic.
+ * development repeats it to see whether a package counts.
  */
 import { rethrowFault } from '../../base/index.js';
 import { EntityMissing } from '../../protocol/index.js';
 import { createRefusal } from '../fields/intake.js';
-import { adoptState } from '../fields/machine-state.js';
 import type { WriteObserver } from '../fields/object-graph.js';
 import { hashKey } from '../fields/read-trace.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
@@ -50,16 +49,17 @@ import { findRealm, runInContext } from '../realm/realm.js';
 import { SeededSources } from '../realm/sources.js';
 import { detachError } from '../replica/common/entry-result.js';
 import type { CommandPosition } from '../replica/common/position.js';
-import type { Invocation, Trace } from '../replica/execution/invocation.js';
+import type { Invocation } from '../replica/execution/invocation.js';
 import { Obstacles } from '../replica/execution/obstacles.js';
 import type { WriteSet } from '../replica/live/reads.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { Trial } from '../replica/registry/seams.js';
 import { Changes, type InstanceChange } from './changes.js';
 import { callMethod, checkAccess, type Command, observe } from './command.js';
-import { checkOutput, commit, prepare, rollBack } from './commit.js';
+import { checkOutput, commit, finishFields, prepare, rollBack } from './commit.js';
 import type { CommandGroup } from './group.js';
 import { NestedCalls, type OpenTransaction } from './nested-calls.js';
-import { type ChangeObservers, CheckpointedFields, LoggedFields, memoizeOutcome } from './protect-fields.js';
+import { type ChangeObservers, CheckpointedFields, LoggedFields } from './protect-fields.js';
 import { openRecord, type StoredEntity, updateEntries } from './records.js';
 
 /** Looks at a run whose changes are about to be undone. */
@@ -84,8 +84,6 @@ export class Transaction implements Command, OpenTransaction {
   /** Whether instances get undo logs, instead of checkpoints. */
   #hasLogs = false;
   #onJoined: Rehearsal<unknown>['onJoined'] | undefined;
-  /** Whether the method has returned, and its changes have not passed all checks. */
-  #isChecking = false;
 
   constructor(group: CommandGroup, machine: RegisteredMachine, invocation: Invocation, obstacles: Obstacles) {
     const { principal } = obstacles.position;
@@ -96,10 +94,6 @@ export class Transaction implements Command, OpenTransaction {
     this.position = obstacles.position;
     this.changes = new Changes(group, obstacles);
     this.#nested = new NestedCalls(group, { machine, isLogged: true, principal, obstacles });
-  }
-
-  get isRepeatable(): boolean {
-    return this.changes.instances.length === 1 && !this.#isChecking;
   }
 
   /**
@@ -116,10 +110,8 @@ export class Transaction implements Command, OpenTransaction {
         throw new EntityMissing(machine.name, stored.entity.key);
       const views = group.views.prepareChange(machine.id);
       machine.pending.reset(machine.instance);
-      const observers = { meter: group.features.openMeter?.(this), views, writes };
-      this.#hasLogs = !observers.meter?.needsCheckpoint;
       this.#onJoined = group.options.beforeNestedChange;
-      observe(this, (trace) => this.#prepare(stored, observers, trace));
+      observe(this, () => this.#verify(stored, { views, writes }));
       commit(this.changes);
       return this.changes;
     } finally {
@@ -157,16 +149,6 @@ export class Transaction implements Command, OpenTransaction {
     }
   }
 
-  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void {
-    const { group, invocation, machine, position } = this;
-    // Its nested calls are never closed: that could evict the instance whose first run is still pending.
-    const second = new Transaction(group, copy, invocation, new Obstacles(position));
-    second.changes.trace = trace;
-    second.changes.add(copy, invocation, machine);
-    second.#runMethod(() => memoizeOutcome(() => adoptState(copy, invocation.method.name)));
-    rollBack(second.changes);
-  }
-
   /**
    * This runs within the user's code, which a time limit may end at any statement. So the change has its means to undo
    * before anything happens that needs them.
@@ -179,25 +161,51 @@ export class Transaction implements Command, OpenTransaction {
     return change;
   }
 
+  /** Lets the checks of development repeat the run, if they are on. */
+  #verify(stored: StoredEntity | undefined, observers: ChangeObservers): void {
+    const { group, invocation, machine, obstacles, position } = this;
+    const { commandVerifier } = group.features;
+    if (!commandVerifier) return this.#start(stored, observers, undefined);
+    // Its nested calls are never closed: that could evict an entity that this transaction holds.
+    const repeat = (trial: Trial): void =>
+      new Transaction(group, machine, invocation, new Obstacles(position)).#start(stored, observers, trial);
+    commandVerifier.run({ invocation, machine, obstacles, position, repeat }, (trial) => {
+      this.changes = new Changes(group, obstacles);
+      this.#start(stored, observers, trial);
+    });
+  }
+
+  #start(
+    stored: StoredEntity | undefined,
+    { views, writes }: ChangeObservers,
+    trial: Trial | undefined,
+  ): void {
+    const meter = this.group.features.openMeter?.(this);
+    this.#hasLogs = !meter?.needsCheckpoint;
+    this.#prepare(stored, { meter, views, writes }, trial);
+  }
+
   /** Runs the method and all checks. Does so again if an undo log cannot record the method. */
-  #prepare(stored: StoredEntity | undefined, observers: ChangeObservers, trace: Trace | undefined): void {
+  #prepare(stored: StoredEntity | undefined, observers: ChangeObservers, trial: Trial | undefined): void {
     const { changes, group, invocation, machine, position } = this;
     const { reads, running } = group.calls.digest;
-    changes.trace = trace;
+    trial?.begin();
     this.#add(machine, invocation, stored, observers).meter = observers.meter;
     try {
       reads.beginCall(position, machine.id, running.value);
       this.#runMethod(() => {
         reads.endCall();
         prepare(changes);
-      });
+        if (trial?.mustUndo(changes)) rollBack(changes);
+        else changes.instances.forEach(finishFields);
+      }, trial);
     } catch (thrown) {
       if (!changes.isAborted) throw thrown;
       rethrowFault();
       assertStorable(changes);
       this.changes = new Changes(group, this.obstacles);
       this.#hasLogs = false;
-      this.#prepare(stored, observers, trace);
+      this.#prepare(stored, observers, trial);
     }
   }
 
@@ -222,21 +230,18 @@ export class Transaction implements Command, OpenTransaction {
   }
 
   /** Runs the method and then `finish`, in one context. If either throws, the fields of all instances are as before. */
-  #runMethod<Result>(finish: (changes: Changes) => Result): Result {
+  #runMethod<Result>(finish: (changes: Changes) => Result, trial?: Trial): Result {
     const { changes, invocation, machine, position } = this;
     const { log } = changes.first.fields;
-    const sources = new SeededSources(position, () => position.time, this.#nested);
+    const sources = new SeededSources(position, () => position.time, this.#nested, trial);
     const context = createFieldsContext(findRealm(machine.instance), sources, invocation.method.where);
     context.log = log;
-    this.#isChecking = false;
     this.#nested.begin(this);
     try {
       this.#openFields(changes.first);
       return runInContext(context, () => {
         this.#collectChanges(context);
-        const result = finish(changes);
-        this.#isChecking = false;
-        return result;
+        return finish(changes);
       });
     } catch (thrown) {
       log?.noteError(thrown);
@@ -252,7 +257,6 @@ export class Transaction implements Command, OpenTransaction {
       // The method may have caught the error.
       if (changes.isAborted) throw ABORTED;
       checkOutput(changes);
-      this.#isChecking = true;
       updateEntries(changes.first);
     } catch (thrown) {
       throw thrown === ABORTED ? thrown : detachError(this.group.codec, thrown);

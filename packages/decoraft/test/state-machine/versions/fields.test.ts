@@ -3,7 +3,6 @@ import type { Proposal } from '../../../src/protocol/index.js';
 import { machineId, encodeOperationTable } from '../../../src/protocol/index.js';
 import {
   cmd,
-  type NondeterministicCommand,
   defineOperations,
   Replica,
   type StateMachine as Machine,
@@ -38,8 +37,8 @@ class NextNotes extends StateMachine {
 }
 defineOperations(NextNotes, TABLE);
 
-function createReplica(machine: Machine, found: NondeterministicCommand[] = []): Replica {
-  const replica = new Replica(jsonCodec, { onNondeterminism: (differed) => found.push(differed) });
+function createReplica(machine: Machine): Replica {
+  const replica = new Replica(jsonCodec);
   replica.register('ledger', machine);
   return replica;
 }
@@ -55,14 +54,9 @@ function agreeOn(machine: Machine): Proposal {
 
 describe('a field that a new build adds', () => {
   it('starts with its initialiser at the entry that agrees on it, on every replica', () => {
-    const found: NondeterministicCommand[] = [];
     const [old, replayed, restored] = [new Notes(), new NextNotes(), new NextNotes()];
     const log = [agreeOn(new Notes()), OPEN, add('a'), add('b')];
-    const [first, second, third] = [
-      createReplica(old),
-      createReplica(replayed, found),
-      createReplica(restored, found),
-    ];
+    const [first, second, third] = [createReplica(old), createReplica(replayed), createReplica(restored)];
     applyAll(first, log);
     applyAll(second, log);
     third.restore(first.snapshot());
@@ -77,7 +71,7 @@ describe('a field that a new build adds', () => {
 
     // The last member is upgraded and restored from its old snapshot.
     const last = new NextNotes();
-    const upgraded = createReplica(last, found);
+    const upgraded = createReplica(last);
     upgraded.restore(first.snapshot());
     const after = [agreeOn(new NextNotes()), add('e')];
     for (const replica of [second, third, upgraded]) expect(applyAll(replica, after).map(said).at(1)).toBe(5);
@@ -91,7 +85,6 @@ describe('a field that a new build adds', () => {
     const copy = new NextNotes();
     createReplica(copy).restore(second.snapshot());
     expect(copy.seen).toEqual(new Set(['nothing', 'e']));
-    expect(found).toEqual([]);
   });
 
   it('is named in the error if a build without it starts afterwards', () => {

@@ -50,24 +50,7 @@ export class ClockCounter extends StateMachine {
   }
 }
 
-let calls = 0;
-
-/** A counter that keeps state outside of the replica. */
-export class ProcessCounter extends StateMachine {
-  private value = 0;
-
-  @cmd add(amount: number): number {
-    this.value += amount;
-    calls += 1;
-    return this.value + calls;
-  }
-
-  @qry current(): number {
-    return this.value;
-  }
-}
-
-for (const machine of [Counter, ForgetfulCounter, ClockCounter, ProcessCounter]) {
+for (const machine of [Counter, ForgetfulCounter, ClockCounter]) {
   defineOperations(machine, {
     format: 1,
     machine: machine.name,

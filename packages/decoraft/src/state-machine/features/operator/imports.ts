@@ -184,7 +184,6 @@ export class Imports implements Feature {
       found ??= this.#describe(change.machine);
       const writer = new ImportWriter(fields, change, { codec, table, overwrites, ...found });
       const statuses = writer.write(data);
-      // The checks of development repeat the method on some replicas only, and a fault may end that run early.
       bookkeeping ??= writer.bookkeeping;
       return codec.encode(statuses);
     };

@@ -19,8 +19,9 @@ import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
 import { getSemantics } from '../../semantics/versions.js';
-import { findRealm, runInContext } from '../../realm/realm.js';
-import { CallContext, type ScopeSlot } from '../../realm/context.js';
+import { createSlot, findRealm, runInContext } from '../../realm/realm.js';
+import { CallContext } from '../../realm/context.js';
+import type { ScopeSlot } from '../../realm/sources.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -46,7 +47,7 @@ export class Playback {
   readonly #context: WorkflowContext;
   readonly #options: PlaybackOptions;
   /** A run keeps its top-level values from its first line to its last, like its local variables. */
-  readonly #scope: ScopeSlot = {};
+  readonly #scope: ScopeSlot;
   #playedCount = 0;
   /** Describes the first step of the journal that the code does not request. The playback ends there. */
   mismatch: string | undefined;
@@ -56,6 +57,7 @@ export class Playback {
     this.#options = options;
     this.steps = new StepFactory(codec, getSemantics(journal.semanticsVersion), isTracing);
     this.#context = new WorkflowContext(this.steps, journal);
+    this.#scope = createSlot(findRealm(type), this.#context.sources);
     this.instance = createWorkflowInstance(type, id, journal);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
     this.replay = this.#runCode(() => new Replay(() => this.instance.run(...args), this.steps.ledger));

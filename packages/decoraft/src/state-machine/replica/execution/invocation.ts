@@ -23,8 +23,7 @@ export interface CommandMethod {
   readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
   readonly observer: CommandObserver | undefined;
   /**
-   * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
-   * command.
+   * Calls the method of `self`. May be called again for the same command.
    *
    * @returns The encoded result.
    */
@@ -45,18 +44,4 @@ export interface Invocation {
   /** `undefined` for a single machine. */
   readonly key: string | undefined;
   readonly args: Uint8Array;
-}
-
-/** The members of `Changes` that the checks of development compare. */
-export interface TracedChanges {
-  readonly result: Uint8Array;
-  readonly first: { readonly tables: OpenTables | undefined };
-}
-
-/** Receives the output of a command as the user's code has passed it, for the checks of development. */
-export interface Trace {
-  /** Called for each run. The output of earlier runs is discarded. */
-  begin(changes: TracedChanges): void;
-  noteEvent(event: object): void;
-  noteRequest(request: object): void;
 }

@@ -13,13 +13,8 @@ export interface OpenTables {
   readonly bytes: number;
   /** The part of {@link bytes} that the changes have added; negative if they have freed more. */
   readonly addedBytes: number;
-  /**
-   * The writes, as plain data. The check for nondeterminism runs a command twice, and
-   * compares these values.
-   */
-  readonly writes: unknown;
   /** Returns the table in the field with this name. */
   get(name: string): AnyTable & { readonly bytes: number };
-  /** Like {@link get}, for the value of a field. @param instance The machine, or a copy of it. */
+  /** Like {@link get}, for the value of a field. */
   find(instance: object, field: object): AnyTable | undefined;
 }

@@ -78,7 +78,6 @@ interface RequestingCommand {
   readonly newOwner: string | undefined;
   readonly changes: {
     readonly totals: Record<'messageBytes' | 'messageCount' | 'messageWeight' | 'timerWeight', number>;
-    readonly trace: { noteRequest(request: object): void } | undefined;
   };
 }
 
@@ -121,9 +120,8 @@ export class Requests implements TimerScheduler, Requester {
 
   /** A message has no ID: the result is 0. */
   schedule(nowMs: number, request: RequestedTimer): TimerId {
-    const { args, delayMs, isReserved = false, method, to } = request;
-    const { changes, obstacles } = this.#command;
-    changes.trace?.noteRequest({ schedule: method, delayMs, args, ...to });
+    const { delayMs, isReserved = false, to } = request;
+    const { obstacles } = this.#command;
     if (!Number.isFinite(delayMs) || delayMs < 0) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -168,8 +166,7 @@ export class Requests implements TimerScheduler, Requester {
 
   cancel(id: TimerId): boolean {
     const { messages } = this.#group;
-    const { changes, obstacles } = this.#command;
-    changes.trace?.noteRequest({ cancel: id });
+    const { obstacles } = this.#command;
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
       this.#added[id - this.#own.getNextId(this.#machine.id)] ??

@@ -15,7 +15,9 @@ import type {
   SubscribeProposal,
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
-import type { Invocation, Trace } from '../execution/invocation.js';
+import type { Digest } from '../../fields/digest.js';
+import type { SlotLender } from '../../realm/sources.js';
+import type { Invocation } from '../execution/invocation.js';
 import type { Address, Backlog, Message, RangeMessage } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
@@ -271,20 +273,23 @@ export interface CommandMeter {
   commit(addedRowBytes: number): void;
 }
 
-export interface VerifiedCommand extends BegunCommand {
-  /**
-   * False after a run that has changed other entities, which a second run would find changed. Also false if an index, a
-   * charge or a stored value has failed the command, because nothing checks those for a copy.
-   */
-  readonly isRepeatable: boolean;
-  /** Runs the method again on a copy of the instance, without an undo log. Its output has no effect. */
-  repeatOnCopy(copy: RegisteredMachine, trace: Trace): void;
+/** Observes a run of a command, and may undo it. */
+export interface Trial extends SlotLender {
+  /** Precedes the method. That starts again if an undo log cannot record it. */
+  begin(): void;
+  /** Called if the run has passed all checks. `addTo` adds all that it would commit to a digest. */
+  mustUndo(outcome: { addTo(digest: Digest): void }): boolean;
 }
 
-/** Looks for mistakes in commands, on this node only. */
+export interface VerifiedCommand extends BegunCommand {
+  /** Runs the command in a transaction of its own, which the trial must undo. Throws what the command throws. */
+  repeat(trial: Trial): void;
+}
+
+/** Looks for mistakes in the commands of users, on this node only. */
 export interface CommandVerifier {
-  /** Calls `perform` once, which runs the method on its instance. Throws what that throws. */
-  run(command: VerifiedCommand, perform: (trace?: Trace) => void): void;
+  /** Calls `perform`, which runs the command, until a run is not undone. Throws what that throws. */
+  run(command: VerifiedCommand, perform: (trial?: Trial) => void): void;
 }
 
 /** The features of a replica, indexed by seam, so that a command visits none that it does not need. */

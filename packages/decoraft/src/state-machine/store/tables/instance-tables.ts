@@ -1,5 +1,4 @@
 import { carryFields } from '../../../protocol/index.js';
-import { decodeState } from '../../fields/decoder.js';
 import { getTable, initialRows } from '../../fields/table-fields.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -9,7 +8,6 @@ import { toTablePrefix } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { type DirectoryChange, type Draft, RowChanges } from '../row-changes.js';
 import { buildNextRows, buildWrittenRows, type RewriteOptions, rewriteRows } from './rewrite.js';
-import { decodeStoredRow } from './row-content.js';
 import { OpenTable } from './table-methods.js';
 import { TableRows } from './table-rows.js';
 import { getStagedTables, getTableIndexes } from './table-indexes.js';
@@ -53,20 +51,6 @@ export class InstanceTables implements OpenTables {
 
   get addedBytes(): number {
     return this.#change ? this.bytes - this.#bytesBefore : 0;
-  }
-
-  get writes(): unknown {
-    const writes = Object.fromEntries(this.machine.tables.map((name): [string, unknown[]] => [name, []]));
-    // This must not open the directory: the commit would store its adaptation, and only some replicas check.
-    const change = this.#change;
-    if (!change) return writes;
-    for (const [table, key, bytes] of this.draft.listTableRows(change)) {
-      const row = bytes && decodeStoredRow(bytes);
-      writes[table]?.push({ key, value: row && decodeState(row.value), entries: row?.entries });
-    }
-    for (const { name, prefix } of change.before.heads)
-      if (this.findHead(name)?.prefix !== prefix) writes[name]?.push('emptied');
-    return writes;
   }
 
   get(name: string): OpenTable {
