@@ -125,4 +125,7 @@ class ProjectSequencer extends BaseSequencer {
   }
 }
 
-export default defineConfig({ oxc, test: { projects, sequence: { sequencer: ProjectSequencer } } });
+export default defineConfig({
+  oxc,
+  test: { projects, globalSetup: 'test/support/global-setup.mjs', sequence: { sequencer: ProjectSequencer } },
+});

@@ -10,6 +10,16 @@ import { quote, ROOT } from './workspace.mjs';
 
 const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 
+/** The folders of the tests whose classes a script runs. `test.mjs` and vitest compile them themselves. */
+const TEST_CLASSES = {
+  bench: 'test/rpc/security test/state-machine/entities',
+  drill: 'test',
+  parity: 'test/rigs/parity',
+  'record:semantics': 'test/semantics',
+  stacks: 'test',
+  swarm: 'test/rigs/swarm test/rpc/limits test/state-machine/erasure',
+};
+
 const scripts = {
   create: ['node scripts/create.mjs'],
   demo: ['npm run demo --silent --workspace examples/scheduler'],
@@ -51,6 +61,7 @@ run('npm run --silent build');
 // npm links a command only if its file exists, and the first install precedes the first build.
 if (name === 'demo' && !existsSync(join(ROOT, 'node_modules/.bin/decoraft')))
   run('npm rebuild --ignore-scripts --silent decoraft');
+if (Object.hasOwn(TEST_CLASSES, name)) run(`node scripts/compile-tests.mjs ${TEST_CLASSES[name]}`);
 for (const command of commands) run([command, ...rest.map(quote)].join(' '));
 
 /** Returns the command of a part. Lists the parts and exits if there is no such part. */

@@ -11,6 +11,7 @@ import { once } from 'node:events';
 import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { compileTests } from './compile-tests.mjs';
 import { ROOT } from './workspace.mjs';
 
 /** The static checks by tier, longest first. */
@@ -46,6 +47,9 @@ if (!tiers.every((tier) => Object.hasOwn(CHECKS, tier))) {
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-test-'));
 const resultsPath = resolve(process.env.DECORAFT_TEST_RESULTS ?? join(scratch, 'results.jsonl'));
 appendFileSync(resultsPath, '');
+
+// Before the checks, which need the generated types.
+await compileTests();
 
 // Not during the tests, whose temporary files the checks would find.
 const checks = tiers.flatMap((tier) => Object.entries(CHECKS[tier]));

@@ -27,7 +27,6 @@ import {
   type Application,
   type Build,
   planApplication,
-  planFixture,
   type PlanOptions,
 } from './releases/plan.js';
 import { checkCalledServices } from './releases/services.js';
@@ -99,8 +98,7 @@ function planMachines(
   planOptions: PlanOptions,
   options: EvolutionOptions,
 ): Omit<Evolution, 'classes' | 'orphans'> {
-  if (options.omitsBundlePart || machines.length === 0)
-    return { builds: machines.map((machine) => planFixture(machine, planOptions)), files: [], findings: [] };
+  if (machines.length === 0) return { builds: [], files: [], findings: [] };
   const { lock, root } = planOptions;
   const { findings, folder } = openReleaseFolder(
     machines.map(({ model }) => model.sourcePath),

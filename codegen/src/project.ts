@@ -40,11 +40,6 @@ export interface GenerateOptions {
   readonly resetsLock?: boolean;
   /** Whether `migrate()` replaces the released method with its types, for data that still needs it. Default: false. */
   readonly repairsMigration?: boolean;
-  /**
-   * Whether the machines form no application, so that they have neither drafts nor releases. They run from their
-   * sources, which only suits the fixtures of Decoraft's own tests. Default: false.
-   */
-  readonly omitsBundlePart?: boolean;
 }
 
 /**
@@ -101,7 +96,7 @@ export interface GenerateResult {
   readonly inputs: readonly string[];
   /** Each machine with its releases; empty if the classes themselves have problems. */
   readonly builds: readonly Build[];
-  /** All machines as one unit; `undefined` without {@link builds}, and for fixtures. */
+  /** All machines as one unit; `undefined` without {@link builds}. */
   readonly application: Application | undefined;
 }
 

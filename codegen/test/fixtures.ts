@@ -51,8 +51,7 @@ export function runAllFixtures(): FixtureRun {
 }
 
 function run(among: readonly string[], root: string): GenerateResult {
-  // The claims form no application, so that the files of one do not depend on the others.
-  return generate({ cwd: root, omitsBundlePart: true, patterns: among.map((claim) => `${claim}/input.ts`) });
+  return generate({ cwd: root, patterns: among.map((claim) => `${claim}/input.ts`) });
 }
 
 function describe(problems: GenerateResult['problems'], claim: string): string {
@@ -67,14 +66,24 @@ function describe(problems: GenerateResult['problems'], claim: string): string {
 function getOutcome(files: readonly GeneratedFile[], directory: string): Outcome {
   const own = files
     .filter(({ path }) => dirname(path) === join(directory, 'generated'))
-    .filter(({ path }) => basename(path) !== 'operations.ts');
+    .filter(({ path }) => !['operations.ts', 'application.release.ts'].includes(basename(path)));
   const isOnly = own.length === 3;
   return Object.fromEntries(
     own.map(({ path, text }) => {
       const name = basename(path);
-      return [isOnly ? name.replace(/^[^.]+/, 'expected') : `expected.${name}`, text];
+      return [isOnly ? name.replace(/^[^.]+/, 'expected') : `expected.${name}`, isolate(text)];
     }),
   );
+}
+
+/**
+ * The claims of a run form one application. Its file lies above all of them, and it adds a hash to the key of a
+ * class whose name is taken. Returns the text that the claim would have alone.
+ */
+function isolate(text: string): string {
+  return text
+    .replace("'../../generated/application.release.", "'./application.release.")
+    .replace(/(\.getFacts\('[^' ]+) [\da-f]+'/, "$1'");
 }
 
 /** Returns the expected texts of a claim, by file name. */

@@ -6,6 +6,5 @@ import { onTestFinished, vi } from 'vitest';
  */
 export function useProductionMode(): void {
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
 }

@@ -16,7 +16,7 @@ import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './s
  * this file cannot forget the table.
  *
  * @param build Set for a machine.
- * @param applicationPath See `Application.path`. Not set for a fixture.
+ * @param applicationPath See `Application.path`. Set if the project has a machine.
  */
 export function emitOperations(
   model: NamedClass,
@@ -35,8 +35,10 @@ export function emitOperations(
   // A machine sends every error to its caller, a service only the declared ones.
   const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
   const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
-  const application = build && applicationPath && imports.value(applicationPath, 'application');
-  const facts = build && [...emitFacts(build, application), ...emitProjectFacts(build, file)];
+  const facts = build && [
+    ...emitFacts(build, imports.value(applicationPath!, 'application')),
+    ...emitProjectFacts(build, file),
+  ];
   const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
   return wrapLines([
     ...header(relativePath(file.path, sourcePath)),
@@ -66,14 +68,8 @@ export function createFacts({ code, model }: Build): Omit<ClassDescription, 'tab
 }
 
 /** @param application The name of its import. */
-function emitFacts(build: Build, application: string | undefined): readonly string[] {
+function emitFacts(build: Build, application: string): readonly string[] {
   const { code, state, takesArguments } = createFacts(build);
-  if (application === undefined)
-    return emitProperties({
-      state,
-      code: { id: code.id, release: 1, fingerprint: code.fingerprint },
-      takesArguments,
-    });
   return [
     ...emitProperties({ state, takesArguments }),
     `...${application}.getFacts(${quote(getClassKey(build))}, {`,

@@ -50,10 +50,10 @@ export function readLockOnDisk(path: string): Lock {
 /** Adds the files of all machines in the lock, because an application cannot be generated or released in parts. */
 export function addLockedSources(
   found: readonly string[],
-  { lockPath, omitsBundlePart }: GenerateOptions,
+  { lockPath }: GenerateOptions,
 ): readonly string[] {
   // Globs that match nothing are a mistake, which must be reported.
-  if (lockPath === undefined || omitsBundlePart || found.length === 0) return found;
+  if (lockPath === undefined || found.length === 0) return found;
   const machines = readLockOnDisk(lockPath).classes.filter(isLockedMachine);
   const locked = machines
     .map(({ source }) => resolve(dirname(lockPath), source))

@@ -80,8 +80,8 @@ export interface Build extends Omit<CurrentMachine, 'code'>, LockedMachine, Pick
 }
 
 interface Past extends Pick<Build, 'draftId' | 'releases'> {
-  /** See `LockedCode.key`; `undefined` for a fixture. */
-  readonly key: string | undefined;
+  /** See `LockedCode.key`. */
+  readonly key: string;
 }
 
 /** Also returns the files of a draft that has become a release. */
@@ -113,11 +113,6 @@ export function planApplication(
   const name = lock.application?.name ?? last?.application ?? readPackageName(root) ?? 'application';
   const number = isReleased ? last.number : folder.nextNumber;
   return { application: { name, id, number, isReleased, root, path, folder, builds }, files };
-}
-
-/** Plans a class that belongs to no application: see `GenerateOptions.omitsBundlePart`. */
-export function planFixture(now: CurrentMachine, options: PlanOptions): Build {
-  return planBuild(now, { draftId: '', key: undefined, releases: [] }, options);
 }
 
 /** A class that the lock lacks continues a released one that it matches, because a group may still have its data. */
@@ -164,7 +159,7 @@ function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, option
   const lacksDraft = draft !== undefined && findStep(draft, now) !== undefined && !hasSameState(draft, last);
   const signatures = now.operations.map((operation) => operationText(operation, now.types));
   const queries = digest(now.model.code.queries, signatures.toSorted());
-  const bundle = key === undefined ? undefined : digest(queries, describeOperations(now), describeState(now));
+  const bundle = digest(queries, describeOperations(now), describeState(now));
   const isReleased =
     last !== undefined && identify(now, last.code.migrations ?? [], bundle).id === last.code.id;
   const migrations = planMigrations(now, releases, { isReleased, repairsMigration });
@@ -172,7 +167,7 @@ function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, option
   const enums = listStoredEnums(now.model);
   const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
-    ...(key !== undefined && key !== now.name && { key }),
+    ...(key !== now.name && { key }),
     id,
     fingerprint,
     ...(version > 1 && { migrations }),
@@ -191,7 +186,7 @@ function readPackageName(root: string): string | undefined {
   return (JSON.parse(text) as { name?: string }).name;
 }
 
-function identify(now: CurrentMachine, migrations: readonly LockedMigration[], bundle: string | undefined) {
+function identify(now: CurrentMachine, migrations: readonly LockedMigration[], bundle: string) {
   const version = migrations.length + 1;
   const migration = digest(migrations.map(describeMigration));
   const fingerprint = {
@@ -199,7 +194,7 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[], b
     ...hashIndexes(now, now.model.code, migrations),
     ...now.links,
     ...(version > 1 && { migration }),
-    ...(bundle !== undefined && { [BUNDLE_PART]: bundle }),
+    [BUNDLE_PART]: bundle,
   };
   const owners = migrations.map(({ by }) => by);
   return {

@@ -47,7 +47,6 @@ interface GenerateFlags extends SourceFlags {
   readonly check?: true;
   readonly watch?: true;
   readonly lock: boolean;
-  readonly fixtures?: true;
   readonly resetLock?: true;
   readonly openapi?: string | true;
   readonly serve?: readonly string[];
@@ -80,7 +79,6 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--no-lock',
         'Do not update decoraft.lock.json, which records the ids and types of all classes.',
       )
-      .addOption(new Option('--fixtures', 'See `GenerateOptions.omitsBundlePart`.').hideHelp())
       .addOption(
         new Option(
           '--reset-lock',
@@ -109,7 +107,6 @@ async function run(patterns: readonly string[], flags: GenerateFlags, terminal: 
   const options = {
     ...toGenerateOptions(patterns, flags, terminal),
     resetsLock,
-    omitsBundlePart: flags.fixtures ?? false,
     ...(lock && { lockPath: findLockPath(cwd) }),
   };
   if (flags.openapi) return writeOpenApi(options, flags, terminal);

@@ -67,7 +67,6 @@ export async function sendValues(
 ): Promise<readonly Outcome[]> {
   // In development, each command would compare the whole state.
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
   const ajv = formats.default(new Ajv2020({ strict: false, ownProperties: true }));
   // Its own expression accepts any text with an empty line.

@@ -492,7 +492,6 @@ it('one token of a principal can be revoked', async () => {
 
 it('a node in production needs a secret or insecure: true', async () => {
   stubEnv('NODE_ENV', 'production');
-  stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
   cluster.peers = await freePeers(['a']);

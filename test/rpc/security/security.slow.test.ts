@@ -369,7 +369,6 @@ it.each([true, false])(
 
 it('no call fails during certificate renewals and a rotation of the secret', async () => {
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
   const cluster = createCluster();
   await cluster.startAll();
@@ -531,7 +530,6 @@ it('authorize receives byte arguments as the command does, not as views of the r
 
 it('an open console issues no tokens in production, where a local proxy may hide its clients', async () => {
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
   const cluster = createCluster();
   await cluster.startAll({ console: 'open' }, ['a']);

@@ -87,7 +87,6 @@ describe.each(['development', 'production'])('in %s, a node', (mode) => {
 
 async function startNode(mode: string) {
   vi.stubEnv('NODE_ENV', mode);
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
   const lines: string[] = [];
   const logger: Logger = {

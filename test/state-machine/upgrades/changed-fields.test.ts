@@ -136,7 +136,6 @@ it('a restored backup refuses a changed type, and only a node in development off
   const start = () => startNode({ ...options, dataDir, machines: { visits: new Listed() } });
   await expect(start()).rejects.toThrow(`stop all nodes, and delete ${dataDir}`);
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   await expect(start()).rejects.toThrow(/visits\[value].count[^]*deploy again$/);
 });
 

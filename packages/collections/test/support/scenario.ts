@@ -18,7 +18,6 @@ export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => unde
 /** For a test with a large state: development mode copies the whole state for each command. */
 export function useProductionMode(): void {
   vi.stubEnv('NODE_ENV', 'production');
-  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
 }
 

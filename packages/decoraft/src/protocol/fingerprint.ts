@@ -4,8 +4,8 @@ import type { Fingerprint, Migration, OperationTable } from './schema.js';
 
 /**
  * The part of a fingerprint that covers the whole class with its imports, so that only one release can run an
- * entry. Even the helper of a new query may configure a library that commands use. Only classes without a
- * bundle lack this part: the fixtures of Decoraft's own tests.
+ * entry. Even the helper of a new query may configure a library that commands use. Only a table that was
+ * written by hand lacks this part.
  */
 export const BUNDLE_PART = 'bundle';
 

@@ -56,7 +56,7 @@ import { PinnedCode } from './registry/pinned-code.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './upgrades.js';
 import type { RegisteredMachine } from './machines/registration.js';
-import type { Project, VersionedMachine } from './machines/versioned-machine.js';
+import { type Project, releasesOnly, type VersionedMachine } from './machines/versioned-machine.js';
 import type { InterventionListener } from './common/delivery.js';
 import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './common/pausable.js';
@@ -92,6 +92,7 @@ export interface CoreOptions extends EntityStoresOptions, CommandListeners, Inte
    * has.
    */
   readonly getExternalHashes?: () => readonly MachineHash[];
+  /** Selects the code that runs for each class. Default: {@link releasesOnly}. */
   readonly project?: Project;
   /** The memory for awake entities and cached rows, which the groups of a node share. */
   readonly cache?: CacheBudget;
@@ -187,7 +188,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       features,
       views,
       tables,
-      project: options.project,
+      project: options.project ?? releasesOnly,
       connect: (version) => bindEvents(copyMachine(version, { onBug: options.onBug })),
       checkClass: (newest) => this.#checkClass(newest),
       host: (machine) => this.#host(machine),

@@ -52,10 +52,17 @@ export interface Project {
   findDraft(definition: ClassDefinition, id: string): MachineClass | undefined;
 }
 
+/** The default of a replica, which reads no files: a released class runs as its release, and no draft is found. */
+export const releasesOnly: Project = {
+  loadBundle: ({ isBuiltIn, isReleased, releases }) =>
+    isReleased && !isBuiltIn ? releases!.at(-1)!.load() : undefined,
+  findDraft: () => undefined,
+};
+
 export interface VersionedMachineOptions {
   /** Returns a copy that reports its bugs, and can notify events. */
   readonly connect: (machine: RegisteredMachine) => RegisteredMachine;
-  readonly project: Project | undefined;
+  readonly project: Project;
 }
 
 /** The version of a stored state, and the arguments and names of the instance that has written it. */
@@ -99,7 +106,7 @@ export class VersionedMachine {
    * stays until an entry switches to the new one. Throws like a registration.
    */
   refresh(): boolean {
-    const type = this.#options.project?.loadBundle(this.#definition);
+    const type = this.#options.project.loadBundle(this.#definition);
     if (!type) return false;
     const before = this.#newest;
     const original = getOriginal(before.instance);
@@ -256,7 +263,7 @@ export class VersionedMachine {
     const known = loaded.find(({ table }) => !numbered || table.code?.release === number);
     if (known) return known.instance.constructor as MachineClass;
     const release = numbered ?? releases.at(-1);
-    return withoutTimeLimit(() => release?.load() ?? this.#options.project?.findDraft(this.#definition, id));
+    return withoutTimeLimit(() => release?.load() ?? this.#options.project.findDraft(this.#definition, id));
   }
 
   #instantiate(

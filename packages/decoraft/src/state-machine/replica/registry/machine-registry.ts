@@ -267,7 +267,7 @@ export class MachineRegistry {
     const { project } = this.#options;
     const definition = findDefinition(original.constructor);
     // The validation reports a class without a definition.
-    if (!project || !definition) return original;
+    if (!definition) return original;
     const bundled = project.loadBundle(definition);
     return bundled ? createReleasedInstance(original, bundled) : original;
   }
