@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePeers } from '../support/node-process.js';
+import { defineUncompiled } from '../support/releases.js';
 import { Shop } from './generated/operations.js';
 import { reservations } from './shop.machine.js';
 import { createRequest, EventReader, readReply, STREAM } from './support.js';
@@ -57,7 +58,10 @@ it('closed streams do not use up the sessions of their user', async () => {
 });
 
 it('a repeated key receives its first result, also if the schema would refuse it now', async () => {
-  const { send } = await start({});
+  // A release would have its own copy of `reservations`.
+  class ObservedShop extends Shop {}
+  defineUncompiled(ObservedShop);
+  const { send } = await start({ machines: { shop: new ObservedShop() } });
   const reserve = (key: string) => readReply(send('reserve', { item: 'tea' }, { 'idempotency-key': key }));
   expect(await reserve('first')).toMatchObject({ status: 200, body: 1 });
   reservations.isOpen = false;

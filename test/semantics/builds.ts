@@ -1,7 +1,8 @@
 /** The recorded builds. Their fingerprints are the names of the classes, so the generator cannot change them. */
 import { cmd, type Steps } from 'decoraft';
+import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { defineMigration, defineRelease } from '../support/releases.js';
-import { Booth, Errand, Journal, Purse } from './generated/operations.js';
+import { Booth, Errand, Journal, Purse, Relay } from './generated/operations.js';
 
 class FirstJournal extends Journal {}
 defineRelease(FirstJournal);
@@ -59,6 +60,30 @@ defineRelease(FirstBooth, undefined, {
   'calls Booth.book': 'cmd 289119886',
   'calls Booth.byTag': 'qry 1924979805',
   'calls Booth.read': 'qry 94791605',
+});
+
+/** Has the ID and the fingerprint that the generator gave to its parent for the recording. */
+export class RecordedRelay extends Relay {}
+defineOperations(RecordedRelay, getDefinition(Relay).table, {
+  code: {
+    id: 'c49182fa1e94',
+    release: 1,
+    fingerprint: {
+      access: '7cca320f4012',
+      'command $advance': '33ea8a78f520',
+      'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
+      'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
+      'command resolveStep': '33ea8a78f520',
+      'command start': 'c2f11a3ec518',
+      'command terminate': '33ea8a78f520',
+      hooks: '769d79a75e0b',
+      'index $calls': '682b3399e612',
+      'index $running': '682b3399e612',
+      'index byState': '682b3399e612',
+    },
+  },
 });
 
 export const BUILDS = {

@@ -8,11 +8,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createBuiltInMachines, queryBuiltInMachines } from './built-in-machines.js';
-import { BUILDS, FirstBooth } from './builds.js';
+import { BUILDS, FirstBooth, RecordedRelay } from './builds.js';
 import { BoothClient } from './generated/booth.client.js';
 import { ErrandClient } from './generated/errand.client.js';
 import { JournalClient } from './generated/journal.client.js';
-import { Courier, Relay } from './generated/operations.js';
+import { Courier } from './generated/operations.js';
 import { PurseClient } from './generated/purse.client.js';
 import { RelayClient } from './generated/relay.client.js';
 
@@ -39,7 +39,7 @@ export function createCode(build: keyof typeof BUILDS = 'changed') {
     machines: {
       purses: entities(Purse),
       errands: entities(Errand),
-      relays: entities(Relay),
+      relays: entities(RecordedRelay),
       booths: entities(FirstBooth),
     },
   });

@@ -23,6 +23,16 @@ import {
 type Class = ReturnType<Release['load']>;
 
 /**
+ * Gives a subclass the table of its generated parent, but no release. It runs from its source, without guards and
+ * fresh modules. Only for a test that spies on the class, or that needs what only Decoraft's own machines may do.
+ */
+export function defineUncompiled(type: Class): void {
+  const { table, takesArguments = false } = findDefinition(type);
+  const { code: _, ...withoutCode } = table;
+  defineOperations(type, withoutCode, { takesArguments });
+}
+
+/**
  * Makes `type` the release after `older`, or the first. Its name stands for its code, apart from indexes.
  *
  * @param parts Further parts of its fingerprint.

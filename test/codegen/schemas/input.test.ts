@@ -6,11 +6,16 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { z } from 'zod';
 import { SecureCluster } from '../../rpc/security/secure-cluster.js';
 import { FaultyLinks } from '../../support/faulty-links.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { probing } from './accounts.machine.js';
 import { AccountsClient } from './generated/accounts.client.js';
 import { MailerClient } from './generated/mailer.client.js';
-import { Accounts, Mailer } from './generated/operations.js';
+import { Accounts as ReleasedAccounts, Mailer } from './generated/operations.js';
+
+/** A release would have its own copy of `probing`. */
+class Accounts extends ReleasedAccounts {}
+defineUncompiled(Accounts);
 
 const REFUSE = () => ({ issues: [{ message: 'no' }] });
 

@@ -35,11 +35,6 @@ export class Ledger extends StateMachine {
   }
 }
 
-/** Cannot roll a command back. */
-export class HastyLedger extends Ledger {
-  static readonly $withoutRollback = true;
-}
-
 /** A later build with another event. */
 export class ClosingLedger extends Ledger {
   @sub onClosed = event<() => boolean>();

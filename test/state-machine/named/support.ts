@@ -10,9 +10,16 @@ import type { WhenFull } from 'decoraft/internal/client';
 import type { GroupLimits } from 'decoraft/internal/server';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
+import { defineUncompiled } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { LedgerClient } from './generated/ledger.client.js';
-import { HastyLedger, Ledger } from './generated/operations.js';
+import { Ledger } from './generated/operations.js';
+
+/** Cannot roll a command back, like some of Decoraft's own machines. */
+class HastyLedger extends Ledger {
+  static readonly $withoutRollback = true;
+}
+defineUncompiled(HastyLedger);
 
 export const QUIET = { log: () => undefined };
 

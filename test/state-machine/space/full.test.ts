@@ -3,11 +3,18 @@ import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { DecoraftError } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { defineUncompiled } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { OpaqueShelf, Shelf } from './generated/operations.js';
+import { Shelf } from './generated/operations.js';
 import { ShelfClient } from './generated/shelf.client.js';
 
 const BALLAST = 'x'.repeat(90_000);
+
+/** Its changes are invisible, and it does not list its `commandsThatAddData`. */
+class OpaqueShelf extends Shelf {
+  static readonly $withoutRollback = true;
+}
+defineUncompiled(OpaqueShelf);
 
 /** Fills a group beyond 80% of its largest snapshot. */
 async function fill() {

@@ -74,8 +74,3 @@ export class Shelf extends StateMachine {
     return this.count;
   }
 }
-
-/** Its changes are invisible, and it does not list its `commandsThatAddData`. */
-export class OpaqueShelf extends Shelf {
-  static readonly $withoutRollback = true;
-}
