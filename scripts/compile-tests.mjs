@@ -64,7 +64,8 @@ async function compileFolders(folders) {
   const generator = hashGenerator();
   for (const folder of folders) {
     const stamp = { generator, sources: hashSources(folder) };
-    for (const name of ['generated', 'releases']) rmSync(join(folder, name), { recursive: true, force: true });
+    for (const name of ['generated', 'releases'])
+      rmSync(join(folder, name), { recursive: true, force: true });
     const problems = release(folder, codegen);
     for (const { message, position, remedy, subject } of problems) {
       const place = position ? `${join(folder, position.file)}:${position.line}` : folder;
@@ -117,7 +118,8 @@ function hashFiles(paths) {
 
 function readStamp(folder) {
   const path = getStampPath(folder);
-  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : undefined;
+  const hasFiles = existsSync(path) && existsSync(join(folder, 'generated/operations.ts'));
+  return hasFiles ? JSON.parse(readFileSync(path, 'utf8')) : undefined;
 }
 
 function getStampPath(folder) {

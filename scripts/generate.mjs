@@ -14,6 +14,8 @@ const sourcesByDirectory = {
   'packages/decoraft': ['src'],
   'packages/collections': ['src'],
   'packages/better-auth': ['src'],
+  // The build compiles these processes, so their generated files must exist before it.
+  'test/rigs/blackbox/processes': ['.'],
   [`${LEDGER}/v1`]: ['.'],
   [`${LEDGER}/v2`]: ['.'],
 };

@@ -23,12 +23,7 @@ import { toLinkParts } from './releases/links.js';
 import { openReleaseFolder } from './releases/location.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
 import type { CurrentMachine } from './releases/migrations.js';
-import {
-  type Application,
-  type Build,
-  planApplication,
-  type PlanOptions,
-} from './releases/plan.js';
+import { type Application, type Build, planApplication, type PlanOptions } from './releases/plan.js';
 import { checkCalledServices } from './releases/services.js';
 import type { UserProject } from './user-project.js';
 

@@ -99,16 +99,13 @@ function define(
   parts?: Fingerprint,
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
-  const releases = older
-    ? [
-        ...(getDefinition(older).releases ?? []),
-        { id: getId(older), number: getDefinition(older).table.code?.release ?? 1, load: () => older },
-      ]
-    : [];
+  const releases = older ? listReleases(older) : [];
+  const application = older && getDefinition(older).table.code?.application;
   const indexes = table.operations
     .filter(isIndex)
     .map(({ name }) => [INDEX_PART + name, `${version} ${findOwner(type, name).name}`]);
   const code: Code = {
+    ...(application !== undefined && { application }),
     id: type.name,
     release: releases.length + 1,
     fingerprint: {
@@ -120,6 +117,13 @@ function define(
     migrations,
   };
   defineOperations(type, { ...table, version }, { code, releases, takesArguments });
+}
+
+/** Returns the releases of a class, up to its own code. */
+function listReleases(type: Class): readonly Release[] {
+  const { isReleased, releases = [], table } = getDefinition(type);
+  if (isReleased) return releases;
+  return [...releases, { id: getId(type), number: table.code?.release ?? 1, load: () => type }];
 }
 
 const findOwner = (type: Class, method: string): Class =>

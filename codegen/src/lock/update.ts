@@ -48,10 +48,7 @@ export function readLockOnDisk(path: string): Lock {
 }
 
 /** Adds the files of all machines in the lock, because an application cannot be generated or released in parts. */
-export function addLockedSources(
-  found: readonly string[],
-  { lockPath }: GenerateOptions,
-): readonly string[] {
+export function addLockedSources(found: readonly string[], { lockPath }: GenerateOptions): readonly string[] {
   // Globs that match nothing are a mistake, which must be reported.
   if (lockPath === undefined || found.length === 0) return found;
   const machines = readLockOnDisk(lockPath).classes.filter(isLockedMachine);

@@ -12,6 +12,7 @@ import {
   Workflow,
   workflow,
 } from 'decoraft';
+import { causeBug } from '../../support/bug.js';
 import { z } from 'zod';
 import type { Issuer } from './issuer.service.js';
 
@@ -82,7 +83,7 @@ export class CardSignup extends Workflow {
     const key = yield* this.service<Issuer>('issuer').issue(card, ending === 'retry');
     const pin = yield* this.receive(this.confirm);
     if (ending === 'throw') throw new Error(`refused ${text}`);
-    if (ending === 'crash') throw new TypeError(`cannot read ${text}`);
+    if (ending === 'crash') causeBug(text);
     return [card, key, pin];
   }
 

@@ -1,4 +1,5 @@
 import { type AccessRule, cmd, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { causeBug } from '../../support/bug.js';
 
 /** Records the effects of runs. */
 export class Diary extends StateMachine {
@@ -9,7 +10,7 @@ export class Diary extends StateMachine {
 
   @cmd({ internal: true }) write(line: string): string {
     if (line === 'rejected' && !this.isRepaired) throw new Error('the line is rejected');
-    if (line === 'buggy' && !this.isRepaired) throw new TypeError('a bug in the receiver');
+    if (line === 'buggy' && !this.isRepaired) causeBug();
     this.lines.push(line);
     return line;
   }

@@ -1,4 +1,5 @@
 import { cmd, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { causeBug } from '../../support/bug.js';
 import type { Gateway } from './gateway.service.js';
 
 export class Notebook extends StateMachine {
@@ -77,7 +78,7 @@ export class Plot extends Workflow {
           return undefined;
         }
       case 'bug':
-        throw new TypeError('a bug');
+        return causeBug();
       case 'throw':
       default:
         throw new Error('on purpose');

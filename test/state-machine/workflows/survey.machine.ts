@@ -1,4 +1,5 @@
 import { cmd, qry, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { causeBug } from '../../support/bug.js';
 import type { Archive } from './survey.service.js';
 
 const recurse = (depth: number): number => recurse(depth + 1) + 1;
@@ -12,7 +13,7 @@ export class Tally extends StateMachine {
 
   @qry({ internal: true }) read(how: string): string {
     if (how === 'rejects') throw Object.assign(new Error('it is closed'), { code: 'closed' });
-    if (how === 'bug') throw new TypeError('secret');
+    if (how === 'bug') causeBug('secret');
     if (how === 'recursion') return String(recurse(0));
     if (how === 'large') return 'secret'.repeat(50_000);
     if (how === 'function') return recurse as never;

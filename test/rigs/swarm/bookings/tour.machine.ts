@@ -1,4 +1,5 @@
 import { signal, type Steps, Workflow, workflow } from 'decoraft';
+import { causeBug } from '../../../support/bug.js';
 import { PAUSE_MS, Venue } from './booking.machine.js';
 import type { Cashier } from './cashier.service.js';
 
@@ -63,7 +64,7 @@ export class Tour extends Workflow {
   @signal confirm(): void {}
 
   protected printTickets(): void {
-    throw new TypeError('the bug of the first release');
+    causeBug();
   }
 
   /** Always loses its race, so the deposit is always refunded. */
