@@ -13,6 +13,8 @@ const BUFFER_BYTES = 1 << 20;
 const MEBIBYTE = 1 << 20;
 const KIBIBYTES_PER_MEBIBYTE = 1_024;
 
+// Development mode would repeat the commands, to check their determinism.
+process.env.NODE_ENV ??= 'production';
 const [kind, directory, entries, peersAsJson] = process.argv.slice(2);
 const beforeMiB = process.memoryUsage().rss / MEBIBYTE;
 const startMs = performance.now();
@@ -43,7 +45,7 @@ async function readBare() {
 
 async function startNode() {
   const peers = JSON.parse(peersAsJson);
-  const server = new RpcServer({ address: peers.a });
+  const server = new RpcServer({ address: peers.a, insecure: true });
   // Disable snapshots and state checks, so that the next start finds the same files.
   const settings = { snapshotEntries: Number(entries), stateCheckEntries: 0 };
   const raft = new RaftService({ id: 'a', server, storage: durableStorage(directory), settings });
