@@ -12,7 +12,6 @@ const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 
 /** The folders of the tests whose classes a script runs. `test.mjs` and vitest compile them themselves. */
 const TEST_CLASSES = {
-  bench: 'test/rpc/security test/state-machine/entities',
   drill: 'test',
   parity: 'test/rigs/parity',
   'record:semantics': 'test/semantics',

@@ -5,7 +5,7 @@
  */
 import { ok } from 'node:assert';
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -14,8 +14,8 @@ import { parseArgs } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
 import type { PlacementOverview } from 'decoraft/internal/server';
 import { ClusterAdmin, entities, restoreBackup } from 'decoraft/server';
+import { Project } from '../../project/project.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
-import { CentWallet } from './cent-wallet.js';
 import { audit, LIMIT_MS, readStatements, sum, TransferLoad } from './transfers-load.js';
 
 const { values } = parseArgs({ options: { transfers: { type: 'string', default: '1000000' } } });
@@ -32,11 +32,39 @@ const [ids, addresses] = [Object.keys(peers), Object.values(peers)];
 const nodes = new Map<string, NodeProcess>();
 const admin = new ClusterAdmin({ addresses, secret });
 const connectClient = () => connect(addresses, { secret, sessionTimeoutMs: 60_000 });
-let version = 1;
+
+const WALLET = 'wallet.machine.ts';
+const NODE = 'transfers-node.ts';
+const readSource = (name: string): string => readFileSync(join(import.meta.dirname, name), 'utf8');
+const project = new Project({ [WALLET]: readSource(WALLET), [NODE]: readSource(NODE) });
+process.on('exit', () => project.remove());
+// A build blocks this process, so both come before the load.
+let program = await build('first');
+countInCents();
+const secondProgram = await build('second');
+
+async function build(name: string): Promise<string> {
+  await project.decoraft('release');
+  return project.bundle(NODE, name);
+}
+
+/** Edits the class for its second release. */
+function countInCents(): void {
+  const edits = {
+    "from 'decoraft';":
+      "from 'decoraft'; import type { WalletState1, WalletState2 } from './generated/wallet.state.js';",
+    'private balance = 1_000;': `private cents = 100_000;
+      override migrate(old: WalletState1): Partial<WalletState2> { return { cents: 100 * old.balance }; }`,
+    'this.balance -= amount': 'this.cents -= 100 * amount',
+    'this.balance += amount': 'this.cents += 100 * amount',
+    'balance: this.balance': 'balance: this.cents / 100',
+    'version: 1': 'version: 2',
+  };
+  for (const [before, after] of Object.entries(edits)) project.replace(WALLET, before, after);
+}
 
 function start(id: string): Promise<void> {
-  const program = ['--import', 'tsx', join(import.meta.dirname, 'transfers-node.ts'), String(version)];
-  const node = new NodeProcess(id, join(directory, id), peers, { program });
+  const node = new NodeProcess(id, join(directory, id), peers, { program: [program] });
   nodes.set(id, node);
   node.start();
   return node.whenReady();
@@ -85,7 +113,7 @@ async function split(client: Cluster, child: string): Promise<void> {
 }
 
 async function upgrade(client: Cluster): Promise<void> {
-  version = 2;
+  program = secondProgram;
   for (const id of ids) await restart(id, 'SIGTERM');
   const isDone = async () => (await readStatements(client)).every((statement) => statement.version === 2);
   await until('all parts have upgraded', () => pause(500).then(isDone), LIMIT_MS);
@@ -133,7 +161,9 @@ async function runUntilDisaster(): Promise<{ readonly min: number; readonly max:
 
 async function drill(): Promise<void> {
   const { max, min } = await runUntilDisaster();
-  const code = { machines: { wallets: entities(CentWallet) }, placement: {} };
+  const operations = pathToFileURL(project.path('generated/operations.ts')).href;
+  const { Wallet } = (await import(operations)) as typeof import('./generated/operations.js');
+  const code = { machines: { wallets: entities(Wallet) }, placement: {} };
   const { groups } = await restoreBackup({
     ...code,
     from: backup,

@@ -7,6 +7,7 @@ export interface Statement {
   readonly version: number;
 }
 
+/** `transfers.ts` edits this class for a second release. */
 export class Wallet extends StateMachine {
   private balance = 1_000;
   private sent = 0;
@@ -25,26 +26,5 @@ export class Wallet extends StateMachine {
 
   @qry({ consistency: 'linearizable' }) read(): Statement {
     return { balance: this.balance, sent: this.sent, received: this.received, version: 1 };
-  }
-}
-
-export class CentWallet extends StateMachine {
-  private cents = 100_000;
-  private sent = 0;
-  private received = 0;
-
-  @cmd transfer(to: string, amount: number): void {
-    this.cents -= 100 * amount;
-    this.sent += 1;
-    this.send(CentWallet, 'wallets', to).deposit(amount);
-  }
-
-  @cmd deposit(amount: number): void {
-    this.cents += 100 * amount;
-    this.received += 1;
-  }
-
-  @qry({ consistency: 'linearizable' }) read(): Statement {
-    return { balance: this.cents / 100, sent: this.sent, received: this.received, version: 2 };
   }
 }
