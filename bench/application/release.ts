@@ -4,6 +4,8 @@ import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
 
+const isCopied = (path: string): boolean => !['node_modules', 'tsconfig.json'].includes(basename(path));
+
 /** A copy of a benchmark's project, bundled as a user deploys it. An edit of the copy becomes its next release. */
 export class Release {
   readonly project: Project;
@@ -18,8 +20,7 @@ export class Release {
     this.project = new Project({
       'tsconfig.json': JSON.stringify({ extends: base, include: ['*.machine.ts'] }),
     });
-    const filter = (path: string): boolean => !['node_modules', 'tsconfig.json'].includes(basename(path));
-    cpSync(root, this.project.root, { recursive: true, filter });
+    cpSync(root, this.project.root, { recursive: true, filter: isCopied });
     process.on('exit', () => this.project.remove());
   }
 

@@ -16,6 +16,7 @@ import type { PlacementOverview } from 'decoraft/internal/server';
 import { ClusterAdmin, entities, restoreBackup } from 'decoraft/server';
 import { Project } from '../../project/project.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
+import type * as Operations from './generated/operations.js';
 import { audit, LIMIT_MS, readStatements, sum, TransferLoad } from './transfers-load.js';
 
 const { values } = parseArgs({ options: { transfers: { type: 'string', default: '1000000' } } });
@@ -162,7 +163,7 @@ async function runUntilDisaster(): Promise<{ readonly min: number; readonly max:
 async function drill(): Promise<void> {
   const { max, min } = await runUntilDisaster();
   const operations = pathToFileURL(project.path('generated/operations.ts')).href;
-  const { Wallet } = (await import(operations)) as typeof import('./generated/operations.js');
+  const { Wallet } = (await import(operations)) as typeof Operations;
   const code = { machines: { wallets: entities(Wallet) }, placement: {} };
   const { groups } = await restoreBackup({
     ...code,
