@@ -28,8 +28,7 @@ type Class = ReturnType<Release['load']>;
  */
 export function defineUncompiled(type: Class): void {
   const { table, takesArguments = false } = findDefinition(type);
-  const { code: _, ...withoutCode } = table;
-  defineOperations(type, withoutCode, { takesArguments });
+  defineOperations(type, table, { takesArguments });
 }
 
 /**

@@ -22,6 +22,14 @@ export type Route = (typeof ROUTES)[number];
 export const SERVICE_CALLS = 32;
 const SECRET = 'the secret of the nodes in the tests of limits';
 
+export const createMachines = (pool = new Pool()) => ({
+  pool,
+  paused: new Pool(),
+  sinks: entities(Sink),
+  relays: entities(Relay),
+  downloads: entities(Download),
+});
+
 /** Nodes on a virtual clock, whose tokens are an ID and roles, separated by commas. The node `a` leads. */
 export class Arena {
   /** The warnings of the nodes, and the errors that {@link attempt} has caught. */
@@ -55,13 +63,7 @@ export class Arena {
         peers: Object.fromEntries(ids.map((each) => [each, cluster.address(each)])),
         secret: SECRET,
         auth: ({ token = '' }) => ({ id: token.split(',')[0]!, roles: token.split(',').slice(1) }),
-        machines: {
-          pool: new Pool(),
-          paused: new Pool(),
-          sinks: entities(Sink),
-          relays: entities(Relay),
-          downloads: entities(Download),
-        },
+        machines: createMachines(),
         services: { echo: { service: echo, limits: { maxConcurrentCalls: SERVICE_CALLS } } },
         ...options,
       });

@@ -6,10 +6,16 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import type { NodeDescription } from 'decoraft/parts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { STREAM } from '../../http/support.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { toCall } from '../security/raw-user.js';
-import { Arena, type Route, ROUTES, SERVICE_CALLS, type User } from './arena.js';
+import { Arena, createMachines, type Route, ROUTES, SERVICE_CALLS, type User } from './arena.js';
 import { DownloadClient } from './generated/download.client.js';
-import { type Action, Pool } from './sink.machine.js';
+import { Pool } from './generated/operations.js';
+import type { Action } from './sink.machine.js';
+
+/** A spy on this class makes its commands take time. */
+class SlowPool extends Pool {}
+defineUncompiled(SlowPool);
 
 interface Scene {
   readonly arena: Arena;
@@ -134,11 +140,18 @@ const ROWS: Record<LimitName, Row> = {
     }),
   },
   workMs: {
-    cases: { quota: { quotas: { workMs: 10 } } },
+    cases: {
+      quota: {
+        quotas: { workMs: 10 },
+        get machines() {
+          return createMachines(new SlowPool());
+        },
+      },
+    },
     routes: everyRoute(async (scene) => {
       const { arena, eve } = scene;
       // `act` calls this method.
-      const spy = vi.spyOn(Pool.prototype, 'count').mockImplementationOnce(() => (arena.workedMs += 90));
+      const spy = vi.spyOn(SlowPool.prototype, 'count').mockImplementationOnce(() => (arena.workedMs += 90));
       onTestFinished(() => spy.mockRestore());
       await press(scene, [NOTHING]);
       const onServed = vi.fn<() => void>();

@@ -12,7 +12,7 @@ import { FaultyFlowClient } from './bugs/generated/faulty-flow.client.js';
 import { FaultyClient } from './bugs/generated/faulty.client.js';
 import { Faulty, FaultyFlow } from './bugs/generated/operations.js';
 
-const LINE = /^.*\n.*faulty\.machine\.ts:6:/;
+const LINE = /^.*\n.*faulty\.machine\.ts:6\b/;
 const WITH_LINE = expect.objectContaining({ stack: expect.stringMatching(LINE) });
 
 describe('the error of testMachine begins with the line of a bug', () => {
@@ -91,7 +91,7 @@ async function startNode(mode: string) {
   const lines: string[] = [];
   const logger: Logger = {
     log(_level, message, fields) {
-      if (String(fields?.['stack']).includes('faulty.machine.ts:6:')) lines.push(message);
+      if (String(fields?.['stack']).includes('faulty.machine.ts:6)')) lines.push(message);
     },
   };
   const machines = () => ({ faulty: entities(Faulty), flows: entities(FaultyFlow) });

@@ -2,8 +2,15 @@ import { machineId } from 'decoraft/internal/protocol';
 import { CacheBudget } from 'decoraft/internal/rows';
 import { entities } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Crew, Ticket } from './generated/operations.js';
+import { defineUncompiled } from '../../support/releases.js';
+import * as generated from './generated/operations.js';
 import { createReplica, SharedLog, view } from './support.js';
+
+// The tests count the runs of their methods with spies.
+class Crew extends generated.Crew {}
+class Ticket extends generated.Ticket {}
+defineUncompiled(Crew);
+defineUncompiled(Ticket);
 
 const USERS = ['ada', 'bob', 'cy'];
 const TITLES = ['a', 'b', 'c', 'd'];

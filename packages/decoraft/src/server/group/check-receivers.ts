@@ -1,4 +1,4 @@
-import { getDefinition, getFormerNames } from '../../state-machine/index.js';
+import { getDefinition, getOriginal, getFormerNames } from '../../state-machine/index.js';
 import type { ServedGroup } from './node-groups.js';
 
 /**
@@ -9,7 +9,7 @@ export function* checkReceivers(groups: Iterable<ServedGroup>): Iterable<string>
   for (const { machines } of groups) {
     const names = new Set([...machines.keys(), ...[...machines.values()].flatMap(getFormerNames)]);
     for (const [caller, machine] of machines) {
-      const { receiverNames = [] } = getDefinition(machine.constructor);
+      const { receiverNames = [] } = getDefinition(getOriginal(machine).constructor);
       for (const name of receiverNames.filter((receiver) => !names.has(receiver)))
         yield `${caller} calls '${name}' with ref, but its group has no such machine; register it, or correct the name`;
     }
