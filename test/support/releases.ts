@@ -99,12 +99,10 @@ function define(
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
   const releases = older ? listReleases(older) : [];
-  const application = older && getDefinition(older).table.code?.application;
   const indexes = table.operations
     .filter(isIndex)
     .map(({ name }) => [INDEX_PART + name, `${version} ${findOwner(type, name).name}`]);
   const code: Code = {
-    ...(application !== undefined && { application }),
     id: type.name,
     release: releases.length + 1,
     fingerprint: {
