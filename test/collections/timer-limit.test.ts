@@ -2,7 +2,6 @@ import { Queues, ReplicatedMap, ReplicatedSet, ResultStore } from '@decoraft/col
 import { Cache, Queue, ReplicatedMapClient, ReplicatedSetClient } from '@decoraft/collections/client';
 import { expect, it, onTestFinished } from 'vitest';
 import { VirtualCluster } from '../support/virtual-cluster.js';
-import { useProductionMode } from '../support/production.js';
 
 const machines = () => ({
   cache: new ResultStore(),
@@ -12,7 +11,6 @@ const machines = () => ({
 });
 
 it('collections work although the group has no timer left', async () => {
-  useProductionMode();
   const cluster = await VirtualCluster.start({}, { machines, limits: () => ({ timers: 1 }) });
   onTestFinished(() => cluster.close());
   const client = await cluster.connect();

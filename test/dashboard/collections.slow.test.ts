@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { runPromtool } from '../server/monitoring/promtool.js';
 import { failItem, runJob, SCHEDULE, startDashboards } from './support.js';
-import { useProductionMode } from '../support/production.js';
 
 const MINUTE_MS = 60_000;
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
@@ -103,7 +102,6 @@ describe('the dashboard of queues', () => {
     'retries and removes thousands of failed items, but not those that fail afterwards',
     { tags: 'long' },
     async () => {
-      useProductionMode();
       const { act, allRows, cluster, page, queue, run, world } = await start();
       const mail = queue('mail');
       const failAll = async (count: number): Promise<void> => {
@@ -133,7 +131,6 @@ describe('the dashboard of queues', () => {
     'finds the one problem among thousands of queues, and pages large items',
     { tags: 'long' },
     async (context) => {
-      useProductionMode();
       const { allRows, page, problems, queue, run, scrape } = await start();
       const names = range(3_000).map((at) => `tenant-${(at * 7_919) % 3_000}`);
       await run(Promise.all(names.map((name) => queue(name).configure({ maxAttempts: 3 }))));
@@ -191,7 +188,6 @@ describe('the dashboard of schedules', () => {
     'tells a missing process from a run that does not end, among thousands of schedules',
     { tags: 'long' },
     async () => {
-      useProductionMode();
       const { allRows, cron, problems, run, wait, world } = await start();
       const nowMs = world.clock.now();
       await run(
@@ -226,7 +222,6 @@ describe('the dashboard of schedules', () => {
 
 describe('the dashboard of locks', () => {
   it('lists thousands of locks, those with waiters first, and the waiters in order', async () => {
-    useProductionMode();
     const { allRows, cluster, facts, list, run, world } = await start();
     const names = range(2_000).map((at) => `file-${at}`);
     const held = await run(Promise.all(names.map((name) => new Lock(cluster, 'locks', name).acquire())));

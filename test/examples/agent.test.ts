@@ -11,7 +11,6 @@ import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { AgentClient } from '../../examples/agent/src/generated/agent.client.js';
 import { Agent, Reader, Tools } from '../../examples/agent/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
-import { useProductionMode } from '../support/production.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/agent/', import.meta.url));
@@ -153,7 +152,6 @@ async function startAgent(overrides: Partial<Tools> = {}) {
 
 /** Work takes no virtual time, so `workMs` hardly applies here. `workflows/pacing.test.ts` covers it. */
 async function readAsUser(count: number): Promise<void> {
-  useProductionMode();
   const cluster = new VirtualCluster();
   onTestFinished(() => cluster.close());
   const machines = { agents: entities(Agent), readers: entities(Reader) };

@@ -8,7 +8,7 @@ import { sleep } from '../src/support/calls.js';
 import { Cron, type CronOptions, type CronRecord, type CronRun } from '../src/client.js';
 import { getNextDueMs, planRun } from '../src/cron/cron-times.js';
 import { CronJobs } from '../src/index.js';
-import { MORTAL, runScenario, useProductionMode } from './support/scenario.js';
+import { MORTAL, runScenario } from './support/scenario.js';
 
 interface Observed {
   readonly name: string;
@@ -22,7 +22,6 @@ it.each(seeds(2))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
   { tags: 'long' },
   async (seed) => {
-    useProductionMode();
     const draw = seededRandom(seed);
     const jobs = Array.from({ length: 20 }, (_, at): Observed => {
       const seconds = Array.from({ length: 12 }, (_second, slot) => 5 * slot + Math.floor(draw() * 5));

@@ -2,10 +2,8 @@ import { simulate } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { Lock } from '../src/client.js';
 import { Locks } from '../src/index.js';
-import { useProductionMode } from './support/scenario.js';
 
 it('a session that ends while holding many locks passes all of them on', { tags: 'long' }, async () => {
-  useProductionMode();
   const count = 1_200;
   const locksAre: { phase: 'free' | 'held' | 'requested' } = { phase: 'free' };
   let passedOn = 0;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../src/support/calls.js';
 import { type PendingState, Queue, UnrecoverableError } from '../src/client.js';
-import { runScenario, useProductionMode } from './support/scenario.js';
+import { runScenario } from './support/scenario.js';
 
 const receiveAll = async (queue: Queue, waitMs = 0) =>
   (await queue.receive({ max: 100, waitMs })).map(({ item }) => item);
@@ -137,7 +137,6 @@ it('waiting items are listed, promoted and drained, and delivered ones stay', ()
   }));
 
 it('listing and draining continue beyond 1,000 items', () => {
-  useProductionMode();
   return runScenario(async ({ client }) => {
     const queue = new Queue(client, 'queues', 'q');
     const items = Array.from({ length: 1_100 }, (_, at) => at);

@@ -8,7 +8,6 @@ import type {
   ReceiveResponse,
 } from '../src/queue/queue-state.js';
 import { MachineLog } from './support/machine-log.js';
-import { useProductionMode } from './support/scenario.js';
 
 const DAY_MS = 86_400_000;
 
@@ -37,7 +36,6 @@ const nest = (levels: number): Data => (levels === 0 ? 'core' : [nest(levels - 1
 
 describe('the tasks of queues', () => {
   it('share one timer, and run in order, 1,000 per entry', { tags: 'slow' }, () => {
-    useProductionMode();
     const { call, enqueue, log, receive, summarize } = start();
     for (let body = 0; body < 2_500; body++) enqueue('reminders', body, DAY_MS);
     call('repeat', 'ticks', 'key', 'tick', 2 * DAY_MS);
@@ -110,7 +108,6 @@ describe('the listings of a queue', () => {
   });
 
   it('keep the throughput of the 1,000 queues that were last active', () => {
-    useProductionMode();
     const { enqueue, log, summarize } = start();
     for (const name of ['busy', 'idle']) enqueue(name, '');
     log.pass(60_000);

@@ -5,7 +5,7 @@ import { createRandom, scaled, seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/support/calls.js';
 import { RateLimiter } from '../src/client.js';
 import { RateLimits } from '../src/index.js';
-import { runScenario, useProductionMode } from './support/scenario.js';
+import { runScenario } from './support/scenario.js';
 
 it.each(['sliding-window', 'token-bucket'] as const)(
   '%s keeps its limit, and retryAfterMs is exact',
@@ -58,7 +58,6 @@ it('a token bucket is exact, although limit times window exceeds 2^53', () => {
 });
 
 it('a limiter that has filled the machine does not starve another', { tags: 'slow' }, () => {
-  useProductionMode();
   const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 2 ** 50 };
   const usages = new Map(Array.from({ length: 1_000_000 }, (_, at) => [`["api",1000]${at}`, usage]));
   const machine = new RateLimits();

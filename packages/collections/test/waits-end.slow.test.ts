@@ -4,7 +4,7 @@ import { Barrier, LeaderElection, Lock, ReplicatedMapClient, Semaphore } from '.
 import { ReplicatedMapClient as MapCalls } from '../src/map/generated/replicated-map.client.js';
 import { ReplicatedMap } from '../src/index.js';
 import { MachineLog } from './support/machine-log.js';
-import { runScenario, useProductionMode } from './support/scenario.js';
+import { runScenario } from './support/scenario.js';
 
 const never = (): Promise<never> => new Promise(() => undefined);
 
@@ -110,7 +110,6 @@ it('a drain waits for work under a lock, which may take another one', () =>
   }));
 
 it('3,000 locks and 500 waiters of one client take turns', { tags: 'long' }, () => {
-  useProductionMode();
   return runScenario(async ({ client }) => {
     const names = Array.from({ length: 3_000 }, (_, at) => `lock ${at}`);
     const held = await Promise.all(names.map((name) => new Lock(client, 'locks', name).acquire()));

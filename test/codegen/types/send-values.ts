@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect } from 'vitest';
 import { compile } from './judge.js';
 import type { MachineProject } from './machine-project.js';
 import { DECLARATIONS, NOMINAL } from './random-types.js';
@@ -65,9 +65,6 @@ export async function sendValues(
   project: MachineProject,
   trials: readonly Trial[],
 ): Promise<readonly Outcome[]> {
-  // In development, each command would compare the whole state.
-  vi.stubEnv('NODE_ENV', 'production');
-  onTestFinished(() => void vi.unstubAllEnvs());
   const ajv = formats.default(new Ajv2020({ strict: false, ownProperties: true }));
   // Its own expression accepts any text with an empty line.
   ajv.addFormat('byte', (text) => Buffer.from(text, 'base64').toString('base64') === text);

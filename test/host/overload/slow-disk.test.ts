@@ -2,7 +2,6 @@ import { type Clock, sleep } from 'decoraft/internal/base';
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** The commands that a client has in flight. */
@@ -34,7 +33,6 @@ it('one slow write refuses no HTTP request', async () => {
 
 /** Starts one node. After the session has opened, each write to the log takes `getDelayMs()`. */
 async function start(getDelayMs: () => number) {
-  useProductionMode();
   let isSlow = false;
   const cluster = new VirtualCluster(
     {},

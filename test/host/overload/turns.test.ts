@@ -9,7 +9,6 @@ import { defineOperations } from 'decoraft/internal/state-machine';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { call } from '../../rigs/swarm/feature.js';
 
@@ -328,8 +327,6 @@ it.each<[string, (client: Cluster, id: number, signal: AbortSignal) => Promise<u
 
 /** Starts one node, and two backends. */
 async function start(settings: Partial<HostSettings> = {}) {
-  // In development, each command runs twice.
-  useProductionMode();
   runs = [];
   onWork = undefined;
   guarded = undefined;

@@ -5,7 +5,6 @@ import { createFunctionService } from 'decoraft/internal/rpc';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { call } from '../../rigs/swarm/feature.js';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** The time of all calls so far. The clock of the node is ahead by this time. */
@@ -129,8 +128,6 @@ it('a slow live result reaches all its viewers before a change can outdate it', 
 });
 
 async function start() {
-  // In development, each command runs twice.
-  useProductionMode();
   workedMs = 0;
   let hasEnded = false;
   const cluster = new VirtualCluster(

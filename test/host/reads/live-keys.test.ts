@@ -3,7 +3,6 @@ import { ReplicatedMapClient, ReplicatedSetClient } from '@decoraft/collections/
 import { getLiveQuery } from 'decoraft/client';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { useProductionMode } from '../../support/production.js';
 
 async function start() {
   const machines = () => ({ map: new ReplicatedMap(), set: new ReplicatedSet() });
@@ -23,7 +22,6 @@ async function start() {
 }
 
 it('a live query of a map follows its key, and does not run for other keys', async () => {
-  useProductionMode();
   const { change, map, world } = await start();
   const [value, size] = [getLiveQuery(map.get)('mine'), map.live.size()];
   for (const query of [value, size]) onTestFinished(query.subscribe(() => undefined));

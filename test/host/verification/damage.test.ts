@@ -9,7 +9,6 @@ import { findProblems } from '../../../packages/decoraft/src/console/index.js';
 import { call, type Caller } from '../../rigs/swarm/feature.js';
 import { Bucket } from '../../server/backup/bucket.js';
 import { damageRows, getRawInstance, queryReplica } from '../../support/damage.js';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 
 const TEXT = 'the intact text';
@@ -57,7 +56,6 @@ async function start(
   options: VirtualOptions = {},
   snapshotTailEntries = 1_000,
 ): Promise<void> {
-  useProductionMode();
   place = where;
   key = place === 'an entity' ? 'news' : undefined;
   affected = new Set();

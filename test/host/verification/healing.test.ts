@@ -6,7 +6,6 @@ import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { findProblems } from '../../../packages/decoraft/src/console/index.js';
 import { Bucket } from '../../server/backup/bucket.js';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 import { Caller } from '../../rigs/swarm/feature.js';
 
@@ -44,7 +43,6 @@ afterEach(() => cluster.close());
 
 /** Starts three nodes, of which `a` leads. */
 async function start(options: VirtualOptions = {}): Promise<void> {
-  useProductionMode();
   fees = {};
   runCount = 0;
   copyCount = 0;

@@ -5,14 +5,12 @@ import { createSecret, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { freePeers } from '../../support/node-process.js';
-import { useProductionMode } from '../../support/production.js';
 
 export const secret = createSecret();
 
 export let workspace: Workspace;
 
 export function useWorkspace(): void {
-  beforeEach(useProductionMode);
   beforeEach(() => {
     workspace = new Workspace({
       'app.mjs': 'export const { machines, placement } = createCode();',

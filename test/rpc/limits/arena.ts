@@ -7,7 +7,6 @@ import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { createRequest } from '../../http/support.js';
 import { RawUser } from '../security/raw-user.js';
-import { useProductionMode } from '../../support/production.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { DownloadClient } from './generated/download.client.js';
 import { Download, Echo, Pool, Relay, Sink } from './generated/operations.js';
@@ -54,7 +53,6 @@ export class Arena {
   );
 
   static async start(options: Partial<NodeDescription>, ids = ['a']): Promise<Arena> {
-    useProductionMode();
     const arena = new Arena();
     const { cluster, echo } = arena;
     onTestFinished(() => cluster.close());

@@ -8,7 +8,6 @@ import { afterEach, beforeAll, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
-import { useProductionMode } from '../../support/production.js';
 import { bundleProgram, getBundlePath } from '../../state-machine/upgrades/rolling-upgrade/upgraded-node.js';
 import { addVersion, CURRENT, NEXT } from '../next-version.js';
 import {
@@ -129,7 +128,6 @@ it(
   'rolls to the next semantics under load, goes back, switches, and restores both parts of the log',
   { tags: 'long', timeout: 300_000 },
   async () => {
-    useProductionMode();
     const peers = await freePeers(IDS);
     const addresses = Object.values(peers);
     const deployment = later(new Deployment(peers));

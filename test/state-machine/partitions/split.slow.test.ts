@@ -5,7 +5,6 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../../http/support.js';
 import { toCall, toUser } from '../nested/support.js';
 import { count, findKeys, SplitCluster } from '../split/support.js';
-import { useProductionMode } from '../../support/production.js';
 import { FirmClient } from './generated/firm.client.js';
 import { MemoClient } from './generated/memo.client.js';
 import { TillClient } from './generated/till.client.js';
@@ -17,7 +16,6 @@ const MOVES = FIRMS[3]!;
 
 let cluster: SplitCluster;
 
-beforeEach(useProductionMode);
 beforeEach(async () => {
   cluster = await SplitCluster.create('abc', { groups: { chat: () => ({ machines: createMachines() }) } });
 });

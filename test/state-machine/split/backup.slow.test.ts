@@ -12,7 +12,6 @@ import { Bucket } from '../../server/backup/bucket.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { PATIENT } from '../../rpc/security/secure-cluster.js';
 import { freePeers } from '../../support/node-process.js';
-import { useProductionMode } from '../../support/production.js';
 import { collect, createMachines, findKeys, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
 
 const createCode = () => ({
@@ -107,7 +106,6 @@ describe('a backup taken during a split', { tags: 'long' }, () => {
     ['main', 3, 20],
   ])('of %s has each entity once and finishes the split', async (root, partCount, keyCount) => {
     const keys = findKeys(keyCount, 0, 1).toSorted();
-    useProductionMode();
     const { bucket, moments } = await record(root, keys);
     const workspace = new Workspace();
     const addresses = Object.values(await freePeers(moments.map((_, at) => `n${at}`)));

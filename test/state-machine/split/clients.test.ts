@@ -1,9 +1,6 @@
 import { NamedSubscription } from 'decoraft/client';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { useProductionMode } from '../../support/production.js';
+import { afterEach, describe, expect, it } from 'vitest';
 import { count, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
-
-beforeEach(useProductionMode);
 
 let cluster: SplitCluster;
 

@@ -1,9 +1,6 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { createRequest, EventReader, readReply, STREAM } from '../../http/support.js';
-import { useProductionMode } from '../../support/production.js';
 import { count, createMachines, findKeys, MOVES, SplitCluster, STAYS } from './support.js';
-
-beforeEach(useProductionMode);
 
 let cluster: SplitCluster;
 

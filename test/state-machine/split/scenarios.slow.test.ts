@@ -5,7 +5,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CentAccount } from '../entities/cent-account.js';
 import { AccountClient } from '../entities/generated/account.client.js';
 import { FaultyLinks } from '../../support/faulty-links.js';
-import { useProductionMode } from '../../support/production.js';
 import { CHILD, StagedCluster } from './staged-cluster.js';
 import { collect, count, createMachines, findKeys, MOVES, STAYS } from './support.js';
 
@@ -17,7 +16,6 @@ const NEW_BUILD = {
 let cluster: StagedCluster;
 
 beforeEach(async () => {
-  useProductionMode();
   cluster = new StagedCluster();
   await cluster.startAll('abc');
 });

@@ -1,11 +1,8 @@
 import { Queue } from '@decoraft/collections/client';
 import { NamedSubscription } from 'decoraft/client';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { RoomClient } from '../entities/generated/room.client.js';
-import { useProductionMode } from '../../support/production.js';
 import { collect, count, createMachines, findKeys, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
-
-beforeEach(useProductionMode);
 
 let cluster: SplitCluster;
 

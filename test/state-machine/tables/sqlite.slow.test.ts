@@ -10,7 +10,6 @@ import { join } from 'node:path';
 import loadSqlite, { type SqlValue } from 'sql.js';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePeers } from '../../support/node-process.js';
-import { useProductionMode } from '../../support/production.js';
 import { SEED } from '../../support/seeds.js';
 import type { ItemKey, Read, Step } from './chat.machine.js';
 import { DepotClient } from './generated/depot.client.js';
@@ -179,7 +178,6 @@ it(
   'tables and indexes agree with SQLite, through rollbacks and restarts',
   { timeout: 60_000 + 10 * OPERATIONS },
   async () => {
-    useProductionMode();
     const [dataDir, peers] = [await mkdtemp(join(tmpdir(), 'decoraft-tables-')), await freePeers(['a'])];
     onTestFinished(() => rm(dataDir, { recursive: true }));
     const options = {

@@ -1,14 +1,12 @@
 import { createDeferred } from 'decoraft/internal/base';
 import { createSecret, createToken, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { useProductionMode } from '../../support/production.js';
 import { defineRelease } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { Gateway, Script } from './generated/operations.js';
 import { ScriptClient } from './generated/script.client.js';
 
 it('a user can read its runs while their service steps use up its quota of work', async () => {
-  useProductionMode();
   const cluster = new VirtualCluster();
   onTestFinished(() => cluster.close());
   const onReply = vi.fn<() => void>();

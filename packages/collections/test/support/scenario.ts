@@ -1,5 +1,4 @@
 import { simulate, type WorkloadContext } from 'decoraft/testing';
-import { onTestFinished, vi } from 'vitest';
 import {
   Barriers,
   CronJobs,
@@ -14,12 +13,6 @@ import {
 
 /** Options of `spawn` for a process whose death is noticed soon, and whose warnings are expected. */
 export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => undefined } } as const;
-
-/** For a test with a large state: development mode copies the whole state for each command. */
-export function useProductionMode(): void {
-  vi.stubEnv('NODE_ENV', 'production');
-  onTestFinished(() => void vi.unstubAllEnvs());
-}
 
 /** Runs `steps` once, in virtual time, against one node without faults. */
 export async function runScenario(steps: (context: WorkloadContext) => Promise<void>): Promise<void> {
