@@ -17,6 +17,7 @@ import { ROOT } from './workspace.mjs';
 const { dirname, join, relative } = posix;
 const SCRIPT = fileURLToPath(import.meta.url);
 const BASE = ROOT.replaceAll('\\', '/');
+const TSCONFIG = join(BASE, 'test/tsconfig.classes.json');
 const CLASSES = '*.{machine,service}.ts';
 /** Each process first reads the types of Node.js and of Decoraft, which takes as long as several folders. */
 const FOLDERS_PER_PROCESS = 8;
@@ -78,7 +79,7 @@ async function compileFolders(folders) {
 
 /** Takes the steps of `decoraft release`, without a lock and without git. Returns the problems of the classes. */
 function release(folder, { createGenerator, freeze, writeFiles, writeRelease }) {
-  const generator = createGenerator({ cwd: folder, patterns: [CLASSES] });
+  const generator = createGenerator({ cwd: folder, patterns: [CLASSES], tsconfig: TSCONFIG });
   const generate = () => {
     const result = generator.generate();
     if (result.problems.length === 0) writeFiles(result);

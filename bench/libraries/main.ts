@@ -78,7 +78,7 @@ async function measure(program: Program<Till>, dataDir: string): Promise<number>
   return Math.min(...rounds);
 }
 
-// In development, a node would run commands twice.
+// In development, a node would repeat the commands that use a package.
 process.env['NODE_ENV'] = 'production';
 for (const [name, variant] of Object.entries(VARIANTS)) {
   const project = createProject(variant);

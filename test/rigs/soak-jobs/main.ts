@@ -31,7 +31,6 @@ import { JOBS, QUEUES, WORKERS } from './workload.js';
 
 const SHOWN_VIOLATIONS = 30;
 
-// In development, nodes run every command twice.
 process.env['NODE_ENV'] ??= 'production';
 
 const { minutes, seed } = parseOptions();

@@ -29,7 +29,6 @@ const run = (args) => promisify(execFile)(process.execPath, args, { cwd: ROOT })
 
 void test('a history that is four times the heap is replayed, verified and restored', async (context) => {
   const peers = await freePeers(['a']);
-  // The check of determinism would run every command twice.
   process.env.NODE_ENV = 'production';
   const node = await startNode({
     id: 'a',

@@ -20,7 +20,6 @@ import { startS3 } from './servers.mjs';
 
 const MIB = 1 << 20;
 const { env } = process;
-// In development, nodes repeat every command to check its determinism.
 process.env = { ...env, NODE_ENV: 'production' };
 // Later checks share this process. In production, npm would skip their development dependencies.
 after(() => void (process.env = env));
