@@ -27,6 +27,10 @@ interface Variant {
 
 const VARIANTS: Readonly<Record<string, Variant>> = {
   'no library': {},
+  'a class of the user': {
+    head: 'class Money { constructor(readonly cents: number) {} twice(): Money { return new Money(2 * this.cents); } }',
+    value: 'new Money(order.count).twice().cents',
+  },
   dayjs: { head: "import dayjs from 'dayjs';", value: "dayjs().add(order.count, 'day').date()" },
   'Zod as input schema': { head: ZOD, decorator: '@cmd({ input: Order })' },
   'Zod in the body, import { z }': { head: ZOD, value: PARSE },

@@ -173,6 +173,8 @@ interface LibraryOptions {
   readonly directory: string;
   /** Whether the default import of CommonJS code ignores `__esModule`, as in Node.js. */
   readonly isEsm: boolean;
+  /** Whether to keep the code that a package marks as needless, by `sideEffects: false` or by comments. */
+  readonly keepsAllFiles?: boolean;
   /** Converts an absolute path for the source map. */
   readonly toName: (path: string) => string;
 }
@@ -182,11 +184,15 @@ interface LibraryOptions {
  *
  * @throws Error With the first problem.
  */
-export function bundleLibrary(entry: string, { directory, isEsm, toName }: LibraryOptions) {
+export function bundleLibrary(
+  entry: string,
+  { directory, isEsm, keepsAllFiles = false, toName }: LibraryOptions,
+) {
   const stdin = { contents: entry, resolveDir: directory, sourcefile: isEsm ? 'exports.mjs' : 'exports.js' };
   const { metafile, text } = build(entry, directory, {
     ...SCRIPT_OPTIONS,
     format: 'cjs',
+    ignoreAnnotations: keepsAllFiles,
     stdin,
     tsconfigRaw: {},
   });

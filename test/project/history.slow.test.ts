@@ -43,10 +43,14 @@ it(
 
 it('names a release that a migration needs, but that throws while it loads', async () => {
   const { cluster, project } = await start();
-  project.write({ [SOURCE]: `${TILL}\nJSON.parse('{');` });
+  project.write({ [SOURCE]: `${TILL}\nif ('isOtherHost' in Reflect) JSON.parse('{');` });
   await project.decoraft('release');
   renameField(project, 1);
-  await expect(deploy(cluster, await buildProgram(project, 'last'))).rejects.toThrow(
+  const program = await buildProgram(project, 'last');
+  // `decoraft release` has loaded the code, so it can only fail on a computer that differs.
+  Object.assign(Reflect, { isOtherHost: true });
+  onTestFinished(() => void Reflect.deleteProperty(Reflect, 'isOtherHost'));
+  await expect(deploy(cluster, program)).rejects.toThrow(
     /release 2 of application fails while it loads: .*JSON.*--discard/,
   );
 });

@@ -1,5 +1,5 @@
 import * as decoraft from 'decoraft';
-import { loadProgram } from 'decoraft/internal/state-machine';
+import { loadProgram, type ReleasedProgram } from 'decoraft/internal/state-machine';
 import { createRequire } from 'node:module';
 import { type CompiledProgram, compileProgram } from '../../codegen/dist/modules/program.js';
 import { type Files, Project } from './project.js';
@@ -15,15 +15,20 @@ export function compile(project: Project, file: string, exportedName: string): C
   });
 }
 
+/** Like {@link compile}, with all that a node adds to load the result. */
+export function toReleased(project: Project, file: string, exportedName: string): ReleasedProgram {
+  const program = compile(project, file, exportedName);
+  const load = (name: string): unknown =>
+    name === 'decoraft' ? decoraft : createRequire(import.meta.url)(name);
+  const externals = Object.fromEntries(program.externals.map((name) => [name, load(name)]));
+  return { ...program, version: 1, release: 1, externals, origin: project.path(file) };
+}
+
 /** Returns an export of a file in a release of these files. */
 export function releaseExport(files: Files, file: string, exportedName: string): unknown {
   const project = new Project(files);
   try {
-    const program = compile(project, file, exportedName);
-    const load = (name: string): unknown =>
-      name === 'decoraft' ? decoraft : createRequire(import.meta.url)(name);
-    const externals = Object.fromEntries(program.externals.map((name) => [name, load(name)]));
-    return loadProgram({ ...program, version: 1, release: 1, externals, origin: project.path(file) })[0];
+    return loadProgram(toReleased(project, file, exportedName))[0];
   } finally {
     project.remove();
   }

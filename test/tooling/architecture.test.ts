@@ -82,6 +82,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'protocol',
     'rpc',
     'storage',
+    'state-machine',
     'client',
     'codegen',
     'service',

@@ -18,13 +18,17 @@ export interface LibraryOptions extends GraphOptions {
   readonly isEsm: boolean;
 }
 
+/** These exports need files that their package wrongly declares free of side effects. */
+const NEEDS_ALL_FILES = new Map([['lodash-es', ['chain', 'wrapperLodash', 'lodash']]]);
+
 /** Entries that share a file form one library, because a plugin must find the same copy as the application. */
 export function groupEntries(entries: readonly LibraryEntry[]): readonly (readonly LibraryEntry[])[] {
   let groups: (readonly LibraryEntry[])[] = [];
   for (const entry of entries) {
     const own = new Set(entry.paths);
     const related = groups.filter((group) => group.some(({ paths }) => paths.some((path) => own.has(path))));
-    groups = [...groups.filter((group) => !related.includes(group)), [...related.flat(), entry]];
+    const joined = entries.filter((each) => each === entry || related.flat().includes(each));
+    groups = [...groups.filter((group) => !related.includes(group)), joined];
   }
   return groups;
 }
@@ -35,13 +39,15 @@ export function compileLibrary(entries: readonly LibraryEntry[], options: Librar
   const { name, path } = entries.toSorted((one, other) => compareText(one.name, other.name))[0]!;
   const source = emitEntry(entries);
   const paths = entries.flatMap((entry) => entry.paths);
+  const keepsAllFiles = entries.some(needsAllFiles);
   const { required, script } = cache.get(
     `the library ${name}`,
-    () => [source, isEsm, toSourceName(path, root), readStamps(paths)],
+    () => [source, isEsm, keepsAllFiles, toSourceName(path, root), readStamps(paths)],
     () => {
       const bundle = bundleLibrary(source, {
         directory: dirname(path),
         isEsm,
+        keepsAllFiles,
         toName: (each) => toSourceName(each, root),
       });
       return { required: bundle.required, script: toScript(bundle) };
@@ -55,6 +61,11 @@ export function compileLibrary(entries: readonly LibraryEntry[], options: Librar
     // Other modules are optional ones that the bundler has not found.
     externals: required.flatMap((specifier) => findExternal(specifier, options) ?? []),
   };
+}
+
+/** Whether the bundler must not rely on `sideEffects: false`, which Node.js ignores. */
+function needsAllFiles({ isBare, name, used }: LibraryEntry): boolean {
+  return isBare || (NEEDS_ALL_FILES.get(name) ?? []).some((each) => used.has(each));
 }
 
 /** Emits a module that adds an object to `$$exports` for each entry, with a function for each used export. */

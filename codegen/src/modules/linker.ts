@@ -92,7 +92,8 @@ export class Linker {
         const origin = this.findExport(target, member);
         return origin ? `${quote(member)}: ${this.#emit(origin, [...outer, target])}` : [];
       });
-      return `$$module.namespace({ ${properties.join(', ')} })`;
+      const isWhole = !members && !outer.includes(target);
+      return `$$module.namespace({ ${properties.join(', ')} }${isWhole ? `, ${quote(target.name)}` : ''})`;
     }
     if (target.kind === 'library') {
       target.used.add(name);

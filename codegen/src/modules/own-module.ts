@@ -27,7 +27,9 @@ const REGISTRATION = /^export const ([^\s:]+)[^=]*=\s*define(?:Operations|Servic
 
 /** Returns the code that a release has for the text of a file. */
 export function toModuleText(text: string, path: string): string {
-  if (path.endsWith('.json')) return `export default ${text}`;
+  // In JavaScript, only a computed `__proto__` is an ordinary key.
+  if (path.endsWith('.json'))
+    return `export default ${text.replaceAll(/(?<!\\)"__proto__"(?=\s*:)/g, '[$&]')}`;
   // The compiler of a package may have removed the header of a generated file.
   const [, name, source] = (/\.operations\.\w+$/.test(path) && REGISTRATION.exec(text)) || [];
   if (source === undefined) return text;

@@ -56,17 +56,20 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
   const files = new Graph(options).read(paths);
   const targets = listInOrder(files);
   const linker = new Linker();
-  const own = targets
-    .filter((target) => target.kind === 'own')
-    .filter(({ module }) => module.script.code !== '')
-    .map((file) => ({ name: file.name, ...addLines(linker.emitVariables(file), file.module.script, []) }));
+  const modules = new Map<Target, ModuleCode>();
+  for (const file of targets.filter((target) => target.kind === 'own')) {
+    const { script } = file.module;
+    if (script.code !== '')
+      modules.set(file, { name: file.name, ...addLines(linker.emitVariables(file), script, []) });
+  }
   // Only now are the used exports known.
   const entries = targets.filter((target) => target.kind === 'library');
-  const libraries = groupEntries(entries.filter(({ isBare, used }) => isBare || used.size > 0)).map((group) =>
-    compileLibrary(group, options),
-  );
+  const groups = groupEntries(entries.filter(({ isBare, used }) => isBare || used.size > 0));
+  const libraries = groups.map((group) => compileLibrary(group, options));
+  // A library loads where the application first imports it.
+  for (const [at, { name, script }] of libraries.entries()) modules.set(groups[at]![0]!, { name, ...script });
   return {
-    modules: [...libraries.map(({ name, script }) => ({ name, ...script })), ...own],
+    modules: targets.flatMap((target) => modules.get(target) ?? []),
     externals: [
       ...new Set([...linker.externals, ...libraries.flatMap(({ externals }) => externals)]),
     ].toSorted(),

@@ -11,7 +11,17 @@
 import { ts } from 'ts-morph';
 import { getName } from '../read/fingerprint/members.js';
 import { DEFAULT_VARIABLE, type ModuleShape, NAMESPACE, REQUIRED } from './module-shape.js';
-import { isConstant, isKeptLoaded, isStatefulStatic, listBoundNames, readKind } from './statements.js';
+import {
+  findUnit,
+  isAnonymous,
+  isConstantStatement,
+  isKeptLoaded,
+  isStatefulStatic,
+  listBoundNames,
+  mayBeOfMachine,
+  readKind,
+  type Unit,
+} from './statements.js';
 import { isAssigned, listOwnNodes } from './syntax.js';
 import { TextEdits } from './text-edits.js';
 import { declaresAssignables, isOnlyType, isReference, TopLevel } from './top-level.js';
@@ -21,21 +31,29 @@ export const toValueName = (name: string): string => `${name}$$`;
 /** Stands for the variable itself. */
 export const toVariableName = (name: string): string => `${name}$$variable`;
 
-const NAMESPACE_START = /^\$\$beginNamespace\("(.+)"\);$/gm;
-const NAMESPACE_END = /^\$\$endNamespace\("(.+)"\);$/gm;
+const NAMESPACE_START = /^\$\$beginNamespace\((.+)\$\$\);$/gm;
+const NAMESPACE_END = /^\$\$endNamespace\(\);$/gm;
 
 /** The compiler takes a member for a number if it cannot see its value. */
-const COMPUTED_MEMBER = /^( *)(\w+)\[\2\[(".+?")\] = (.*[^\d\n])\] = \3;$/gm;
+const ENUM_MEMBER = /^( *)([^\s[]+)\[\2\[(".*?")\] = ([^]+?)\] = \3;$/gm;
 
-/** Takes the compiled code. Corrects its enums, and wraps its namespaces, which TypeScript allows in no function. */
+/** The compiler's `addInitializer` returns a number, which a decorator may pass on as its result. */
+const ADD_INITIALIZER = /fns\.push\(__expectFn\(/;
+
+/** Takes the compiled code. Corrects its enums and decorators, and wraps its namespaces, which TypeScript allows in no function. */
 export function finishCompiled(code: string): string {
   return code
-    .replaceAll(COMPUTED_MEMBER, '$1if (typeof ($2[$3] = $4) !== "string") $2[$2[$3]] = $3;')
+    .replaceAll(ENUM_MEMBER, (line, indent, owner, key, value) => {
+      const member = `${owner}[${key}]`;
+      if (/^-?\d+$/.test(value)) return line;
+      return `${indent}if (typeof (${member} = ${value}) !== "string") ${owner}[${member}] = ${key};`;
+    })
     .replaceAll(
       NAMESPACE_START,
-      (_, name) => `$$module.statement("computed", [], () => { var ${name} = ${name}$$.value;`,
+      (_, name) => `$$module.statement("computed", [], () => { var ${name} = (${name}$$.value ||= {});`,
     )
-    .replaceAll(NAMESPACE_END, (_, name) => `${name}$$.value = ${name}; });`);
+    .replaceAll(NAMESPACE_END, '});')
+    .replace(ADD_INITIALIZER, 'void $&');
 }
 
 export class Rewriter {
@@ -60,8 +78,10 @@ export class Rewriter {
 
   rewrite(): string {
     for (const node of this.#file.statements) {
-      if (hasNoCode(node) || this.#isAliasOfType(node)) this.#edits.replace(node, '');
+      if (hasNoCode(node) || this.#isAliasOfType(node) || this.#exportsConstant(node))
+        this.#edits.replace(node, '');
       else if (ts.isModuleDeclaration(node) || this.#isMergedEnum(node)) this.#markNamespace(node);
+      else if (isConstantStatement(node)) this.#wrapConstants(node);
       else this.#wrapStatement(node);
     }
     return this.#edits.apply();
@@ -73,6 +93,16 @@ export class Rewriter {
     return !!root && ts.isIdentifier(root) && this.#topLevel.findDeclarations(root).length === 0;
   }
 
+  /** Whether a statement is like `export default Plan`, which only names a type, or a value that stays. */
+  #exportsConstant(node: ts.Statement): boolean {
+    if (!ts.isExportAssignment(node) || !ts.isIdentifier(node.expression)) return false;
+    const { text } = node.expression;
+    const isGlobal = this.#topLevel.findDeclarations(node.expression).length === 0 && text in globalThis;
+    if (!isGlobal && !this.#topLevel.isAssigned(text)) return true;
+    this.#shape.exports.set('default', DEFAULT_VARIABLE);
+    return false;
+  }
+
   #isMergedEnum(node: ts.Node): boolean {
     return ts.isEnumDeclaration(node) && this.#topLevel.findDeclarations(node.name).length > 1;
   }
@@ -80,21 +110,47 @@ export class Rewriter {
   #markNamespace(node: ts.Statement): void {
     const [name] = listBoundNames(node);
     this.variables.add(name!);
-    this.#edits.wrap(node, `$$beginNamespace("${name}"); `, ` $$endNamespace("${name}");`, () =>
+    this.#edits.wrap(node, `$$beginNamespace(${toVariableName(name!)}); `, ' $$endNamespace();', () =>
       this.#visit(node),
     );
   }
 
   #wrapStatement(node: ts.Statement): void {
-    const names = listDeclared(node);
-    for (const name of names) this.variables.add(name);
-    const start = `$$module.statement("${readKind(node)}", [${names.map(toVariableName).join()}], () => { `;
-    const result =
-      names.length > 0 ? `${node.getText().endsWith(';') ? '' : ';'} return [${names.join()}];` : '';
-    this.#edits.wrap(node, start, `${result} })${isKeptLoaded(node) ? '.isKept = true' : ''};`, () => {
+    const [start, end] = this.#emitWrapper(node, node);
+    this.#edits.wrap(node, start, end, () => {
       this.#declareLocally(node);
       this.#visit(node);
     });
+  }
+
+  /** Splits `const a = 1, b = f()`, because `f` may read the variable `a`. */
+  #wrapConstants(node: ts.VariableStatement): void {
+    let position = node.getStart();
+    let previousEnd = '';
+    for (const declaration of node.declarationList.declarations) {
+      const [start, end] = this.#emitWrapper(declaration, node);
+      this.#edits.replaceRange(position, declaration.getStart(), `${previousEnd}${start}const `);
+      this.#visit(declaration);
+      position = declaration.end;
+      previousEnd = end;
+    }
+    this.#edits.replaceRange(position, node.end, previousEnd);
+  }
+
+  /** Returns the texts before and after a unit, and records its variables. */
+  #emitWrapper(unit: Unit, statement: ts.Statement): readonly [start: string, end: string] {
+    const names = listDeclared(unit);
+    for (const name of names) this.variables.add(name);
+    // Calls share a function, so none could assign it.
+    const kind = names.some((name) => this.#topLevel.isAssigned(name)) ? 'computed' : readKind(unit);
+    const isUnnamed =
+      names[0] === DEFAULT_VARIABLE && isAnonymous(ts.isExportAssignment(unit) ? unit.expression : unit);
+    const values = isUnnamed ? `$$module.nameDefault(${DEFAULT_VARIABLE})` : names.join();
+    const result = names.length > 0 ? `; return [${values}];` : '';
+    return [
+      `$$module.statement("${kind}", [${names.map(toVariableName).join()}], () => { `,
+      `${result} })${isKeptLoaded(statement) ? '.isKept = true' : ''};`,
+    ];
   }
 
   /** Converts the declarations that only work at the top level. */
@@ -118,30 +174,56 @@ export class Rewriter {
     if (ts.isIdentifier(node)) return this.#visitName(node);
     if (declaresAssignables(node)) return this.#convertToAssignments(node);
     if (isStatefulStatic(node) && getName(node) !== '') return this.#visitStaticField(node);
+    if (ts.isClassStaticBlockDeclaration(node) && mayBeOfMachine(node)) return this.#visitStaticBlock(node);
     if (ts.isDecorator(node)) return this.#visitDecorator(node);
     if (ts.isEnumMember(node) && !node.initializer) return this.#numberMember(node);
-    if (this.#isForeignTableOption(node)) return this.#wrapInCall('tableOptions', node);
+    if (this.#isForeignTableOption(node))
+      return this.#wrapInCall('tableOptions', node, () => ts.forEachChild(node, this.#visit));
     const required = findRequired(node);
     if (required !== undefined) return this.#importRequired(node, required);
     if (this.#hasOuterEffect(node)) this.#edits.insert(node.getStart(), '$$module.noteEffect(), ');
+    if (this.#assignsAnonymous(node)) {
+      this.#visit(node.left);
+      return this.#visitNamed(node.right, node.left.getText());
+    }
     ts.forEachChild(node, this.#visit);
     if (readsPrivateStatic(node)) this.#edits.insert(node.end, '.value');
   };
 
   #visitName(node: ts.Identifier): void {
-    if (!isReference(node) || !this.#needsVariable(node)) return;
+    if (!isReference(node)) return;
     const { parent, text } = node;
+    const key = ts.isShorthandPropertyAssignment(parent) && parent.name === node ? `${text}: ` : '';
+    if (!this.#needsVariable(node)) {
+      // The compiler does not find such a variable where it is assigned.
+      const namespace = this.#topLevel.findMergedOwner(node);
+      if (namespace) this.#edits.replace(node, `${key}${namespace}.${text}`);
+      return;
+    }
     const members = this.uses.has(text) ? this.uses.get(text) : new Set<string>();
     this.uses.set(text, ts.isPropertyAccessExpression(parent) ? members?.add(parent.name.text) : undefined);
-    const isShorthand = ts.isShorthandPropertyAssignment(parent) && parent.name === node;
-    this.#edits.replace(node, `${isShorthand ? `${text}: ` : ''}${toValueName(text)}`);
+    this.#edits.replace(node, `${key}${toValueName(text)}`);
   }
 
-  /** Within its own statement, a constant, function or class is a local variable. */
+  /** Within its own unit, a constant, function or class is a local variable. */
   #needsVariable(name: ts.Identifier): boolean {
     if (this.#topLevel.findDeclarations(name).length === 0) return false;
-    const statement = ts.findAncestor(name, ({ parent }) => ts.isSourceFile(parent)) as ts.Statement;
-    return isAssigned(name) || !listDeclared(statement).includes(name.text);
+    const unit = findUnit(name);
+    if (isAssigned(name) || !listDeclared(unit).includes(name.text)) return true;
+    return ts.isFunctionDeclaration(unit) && this.#topLevel.isAssigned(name.text);
+  }
+
+  /** Whether a node is like `handler = () => {}`, for a top-level variable. */
+  #assignsAnonymous(node: ts.Node): node is ts.BinaryExpression {
+    if (!ts.isBinaryExpression(node) || !ts.isIdentifier(node.left)) return false;
+    return isAssigned(node.left) && isAnonymous(node.right) && this.#needsVariable(node.left);
+  }
+
+  /** A function takes its name from a key, but not from the property that it is assigned to. */
+  #visitNamed(value: ts.Node, name: string): void {
+    const key = JSON.stringify(name);
+    if (isAnonymous(value)) this.#edits.wrap(value, `{ ${key}: `, ` }[${key}]`, () => this.#visit(value));
+    else this.#visit(value);
   }
 
   /** Turns `let a: number = 1, { b } = c` into `void (a$$ = 1, { b: b$$ } = c)`. */
@@ -163,12 +245,8 @@ export class Rewriter {
     } else name.elements.forEach(this.#convertToTarget);
     if (type) this.#edits.replaceRange(name.end, type.end, '');
     if (propertyName) this.#visit(propertyName);
-    if (!initializer) return;
-    // A function takes its name from a key, but not from the property that it is assigned to.
-    const takesName =
-      ts.isIdentifier(name) && (ts.isFunctionLike(initializer) || ts.isClassLike(initializer));
-    const [before, after] = takesName ? [`{ ${name.text}: `, ` }.${name.text}`] : ['', ''];
-    this.#edits.wrap(initializer, before, after, () => this.#visit(initializer));
+    if (initializer && ts.isIdentifier(name)) this.#visitNamed(initializer, name.text);
+    else if (initializer) this.#visit(initializer);
   };
 
   #visitStaticField(node: ts.PropertyDeclaration): void {
@@ -180,27 +258,44 @@ export class Rewriter {
       : [`static { $$module.staticField(${args}`, ')); }'];
     if (!initializer) return this.#edits.replace(node, `${start}undefined${end}`);
     this.#edits.replaceRange(node.getStart(), initializer.getStart(), start);
-    this.#visit(initializer);
+    this.#visitNamed(initializer, name);
     this.#edits.replaceRange(initializer.end, node.end, end);
+  }
+
+  #visitStaticBlock({ body }: ts.ClassStaticBlockDeclaration): void {
+    this.#edits.wrap(body, '{ $$module.staticBlock(this, () => ', '); }', () => this.#visit(body));
   }
 
   /** The compiler can only count on from a literal. */
   #numberMember(member: ts.EnumMember): void {
     const { members, name } = member.parent;
     const previous = members[members.indexOf(member) - 1]?.name as ts.Identifier | undefined;
-    if (previous) this.#edits.insert(member.end, ` = ${name.text}[${JSON.stringify(previous.text)}] + 1`);
+    if (!previous) return;
+    const isNameHidden = members.some((each) => each.name.getText() === name.text);
+    const value = isNameHidden ? previous.text : `${name.text}[${JSON.stringify(previous.text)}]`;
+    this.#edits.insert(member.end, ` = ${value} + 1`);
   }
 
   #visitDecorator({ expression, parent }: ts.Decorator): void {
-    if (this.#findDecoraftExport(expression) === undefined) {
-      const mayBeOfMachine =
-        ts.isFunctionLike(parent) && (parent.parent as ts.ClassDeclaration).heritageClauses;
-      return mayBeOfMachine ? this.#wrapInCall('decorator', expression) : this.#visit(expression);
-    }
+    if (this.#findDecoraftExport(expression) === undefined)
+      return mayBeOfMachine(parent) ? this.#wrapInCall('decorator', expression) : this.#visit(expression);
     if (!ts.isCallExpression(expression)) return this.#visit(expression);
     this.#visit(expression.expression);
-    for (const options of expression.arguments) this.#wrapInCall('options', options);
+    for (const options of expression.arguments)
+      if (ts.isObjectLiteralExpression(options)) options.properties.forEach(this.#visitOption);
+      else this.#wrapInCall('options', options);
   }
+
+  /** Each option is a statement of its own, so that `access` does not load the library of `input`. */
+  readonly #visitOption = (option: ts.ObjectLiteralElementLike): void => {
+    if (ts.isSpreadAssignment(option)) return this.#wrapInCall('options', option.expression);
+    if (ts.isPropertyAssignment(option) && !ts.isFunctionLike(option.initializer)) {
+      this.#visit(option.name);
+      return this.#wrapInCall('options', option.initializer);
+    }
+    if (!ts.isShorthandPropertyAssignment(option)) return this.#visit(option);
+    this.#edits.wrap(option, '...$$module.options(() => ({ ', ' }))', () => this.#visit(option));
+  };
 
   /** Whether a node is the argument of `table`, and has functions that are not written in it. */
   #isForeignTableOption(node: ts.Node): boolean {
@@ -221,9 +316,7 @@ export class Rewriter {
   }
 
   /** Passes a function that computes an expression to a method of `$$module`. */
-  #wrapInCall(method: string, node: ts.Node): void {
-    const visit = (): void =>
-      ts.isIdentifier(node) ? this.#visit(node) : ts.forEachChild(node, this.#visit);
+  #wrapInCall(method: string, node: ts.Node, visit = (): void => this.#visit(node)): void {
     this.#edits.wrap(node, `$$module.${method}(() => (`, '))', visit);
   }
 
@@ -244,7 +337,6 @@ export class Rewriter {
 }
 
 function hasNoCode(node: ts.Statement): boolean {
-  if (ts.isExportAssignment(node)) return ts.isIdentifier(node.expression);
   return (
     isOnlyType(node) ||
     ts.isImportDeclaration(node) ||
@@ -254,8 +346,8 @@ function hasNoCode(node: ts.Statement): boolean {
 }
 
 /** Returns the variables whose values the function of a statement returns. It assigns those of `let` and `var`. */
-function listDeclared(node: ts.Statement): readonly string[] {
-  if (ts.isVariableStatement(node) && !isConstant(node.declarationList)) return [];
+function listDeclared(node: Unit): readonly string[] {
+  if (ts.isVariableStatement(node)) return [];
   const names = listBoundNames(node);
   const hasValue =
     ts.isExportAssignment(node) || ts.isFunctionDeclaration(node) || ts.isClassDeclaration(node);

@@ -3,7 +3,6 @@ import { ts } from 'ts-morph';
 import { isErased } from '../read/fingerprint/bindings.js';
 import { isStatic } from '../read/fingerprint/members.js';
 import { unwrap } from '../read/fingerprint/syntax.js';
-import { isAssigned, listOwnNodes } from './syntax.js';
 
 /** In a package, such a statement follows a class for each decorator of Decoraft. It sets no library up. */
 const COMPILED_DECORATOR = /^__decorate\w*\(\[\s*(?:cmd|qry|index|signal|workflow)\b/;
@@ -29,47 +28,55 @@ export function isConstant(list: ts.VariableDeclarationList): boolean {
   return (list.flags & ts.NodeFlags.Const) !== 0;
 }
 
-export function readKind(node: ts.Statement): 'function' | 'enum' | 'literal' | 'computed' | 'effect' {
-  if (ts.isEnumDeclaration(node)) return 'enum';
-  if (ts.isImportEqualsDeclaration(node) || COMPILED_DECORATOR.test(node.getText())) return 'literal';
-  const values = listValues(node);
-  if (!values) return 'effect';
-  if (values.every(isStatelessCode)) return 'function';
-  return [node, ...listOwnNodes(node)].some(runsCode) ? 'computed' : 'literal';
+/** A top-level statement, or one declaration of a top-level `const`. A node runs each by itself. */
+export type Unit = ts.Statement | ts.VariableDeclaration;
+
+/** Returns the unit that contains a node. */
+export function findUnit(node: ts.Node): Unit {
+  const isDeclaration = (each: ts.Node): boolean =>
+    ts.isVariableDeclaration(each) &&
+    ts.isVariableDeclarationList(each.parent) &&
+    isConstantStatement(each.parent.parent) &&
+    ts.isSourceFile(each.parent.parent.parent);
+  return ts.findAncestor(node, (each) => isDeclaration(each) || ts.isSourceFile(each.parent)) as Unit;
 }
 
-function runsCode(node: ts.Node): boolean {
-  if (ts.isCallExpression(node) && node.expression.getText() === 'Object.freeze') return false;
-  return (
-    ts.isCallLikeExpression(node) || ts.isClassLike(node) || ts.isDeleteExpression(node) || isAssigned(node)
-  );
+export function isConstantStatement(node: ts.Node): node is ts.VariableStatement {
+  return ts.isVariableStatement(node) && isConstant(node.declarationList);
+}
+
+export function readKind(unit: Unit): 'function' | 'enum' | 'literal' | 'computed' | 'effect' {
+  if (ts.isEnumDeclaration(unit)) return 'enum';
+  if (COMPILED_DECORATOR.test(unit.getText())) return 'literal';
+  if (ts.isVariableStatement(unit) || ts.isImportEqualsDeclaration(unit)) return 'computed';
+  const value = findValue(unit);
+  if (!value) return 'effect';
+  return ts.isFunctionLike(value) ? 'function' : 'computed';
 }
 
 /** Returns `undefined` for a statement that declares nothing. */
-function listValues(node: ts.Statement): readonly ts.Node[] | undefined {
-  if (ts.isFunctionDeclaration(node) || ts.isClassDeclaration(node)) return [node];
-  if (ts.isExportAssignment(node)) return [unwrap(node.expression)];
-  if (!ts.isVariableStatement(node)) return undefined;
-  return node.declarationList.declarations.map((each) => unwrap(each.initializer ?? each));
+function findValue(unit: Unit): ts.Node | undefined {
+  if (ts.isFunctionDeclaration(unit) || ts.isClassDeclaration(unit)) return unit;
+  if (ts.isExportAssignment(unit)) return unwrap(unit.expression);
+  return ts.isVariableDeclaration(unit) ? unwrap(unit.initializer ?? unit) : undefined;
 }
 
-/** Whether a function or class works when it is frozen, and then has nothing that could change. */
-function isStatelessCode(node: ts.Node): boolean {
-  if (!ts.isClassLike(node)) return ts.isFunctionLike(node);
-  const members = node.members.filter((member) => !isErased(member));
-  const hasCalls = [node, ...members].some(
-    (each) => ts.canHaveDecorators(each) && ts.getDecorators(each)?.length,
-  );
-  const hasMixin = node.heritageClauses?.some((clause) => listOwnNodes(clause).some(ts.isCallExpression));
-  const hasState = members.some(
-    (member) => ts.isClassStaticBlockDeclaration(member) || isStatefulStatic(member),
-  );
-  return !hasCalls && !hasMixin && !hasState;
+/** Whether a value takes its name from the variable or property that receives it. */
+export function isAnonymous(node: ts.Node): boolean {
+  const value = unwrap(node);
+  return (ts.isFunctionLike(value) || ts.isClassLike(value)) && !value.name;
 }
 
-/** Whether a member is a static field whose value, or private name, a frozen class would not protect. */
+/** Whether a node is within a class that has a base class. Only the loaded class shows whether it is a machine. */
+export function mayBeOfMachine(node: ts.Node): boolean {
+  const clauses = ts.findAncestor(node, ts.isClassLike)?.heritageClauses ?? [];
+  return clauses.some(({ token }) => token === ts.SyntaxKind.ExtendsKeyword);
+}
+
+/** Whether a member is a static field whose value, or private name, the frozen class of a machine would not protect. */
 export function isStatefulStatic(member: ts.Node): member is ts.PropertyDeclaration {
   if (!ts.isPropertyDeclaration(member) || !isStatic(member) || isErased(member)) return false;
+  if (!mayBeOfMachine(member)) return false;
   if (ts.isPrivateIdentifier(member.name)) return true;
   if (ts.getDecorators(member)?.length) return false;
   const value = member.initializer && unwrap(member.initializer);

@@ -1,10 +1,12 @@
 import { ts } from 'ts-morph';
 import { isErased } from '../read/fingerprint/bindings.js';
 import { isConstant } from './statements.js';
+import { isAssigned } from './syntax.js';
 
 /** Finds the uses of the top-level names of one file. It reads no other file. */
 export class TopLevel {
   readonly #checker: ts.TypeChecker;
+  readonly #assigned = new Set<string>();
 
   constructor(file: ts.SourceFile) {
     const host: ts.CompilerHost = {
@@ -20,19 +22,35 @@ export class TopLevel {
     };
     const options = { noLib: true, noResolve: true, target: ts.ScriptTarget.Latest, types: [] };
     this.#checker = ts.createProgram([file.fileName], options, host).getTypeChecker();
+    const visit = (node: ts.Node): void => {
+      if (ts.isIdentifier(node) && isAssigned(node) && this.findDeclarations(node).length > 0)
+        this.#assigned.add(node.text);
+      ts.forEachChild(node, visit);
+    };
+    visit(file);
+  }
+
+  /** Whether the file assigns a top-level name anywhere. JavaScript allows that for a function or class too. */
+  isAssigned(name: string): boolean {
+    return this.#assigned.has(name);
   }
 
   /** Returns the declarations of a name that leave a value at run time; none unless they are at the top level. */
   findDeclarations(name: ts.Identifier): readonly ts.Node[] {
-    const symbol = this.#checker.resolveName(
-      name.text,
-      name,
-      ts.SymbolFlags.Value | ts.SymbolFlags.Alias,
-      true,
-    );
-    return (symbol?.declarations ?? []).filter(
-      (node) => isAtTopLevel(node) && !ts.findAncestor(node, isOnlyType),
-    );
+    return this.#resolve(name).filter((node) => isAtTopLevel(node) && !ts.findAncestor(node, isOnlyType));
+  }
+
+  /** Returns the name of a namespace, for a use of a variable that another block of this namespace exports. */
+  findMergedOwner(name: ts.Identifier): string | undefined {
+    if (!ts.findAncestor(name, ts.isModuleBlock)) return undefined;
+    const block = ts.findAncestor(this.#resolve(name).find(ts.isVariableDeclaration), ts.isModuleBlock);
+    if (!block || ts.findAncestor(name, (each) => each === block)) return undefined;
+    return block.parent.name.text;
+  }
+
+  #resolve(name: ts.Identifier): readonly ts.Declaration[] {
+    const meaning = ts.SymbolFlags.Value | ts.SymbolFlags.Alias;
+    return this.#checker.resolveName(name.text, name, meaning, true)?.declarations ?? [];
   }
 }
 

@@ -31,6 +31,7 @@ import { GLOBS_HELP, type SourceFlags, toGenerateOptions, write } from '../gener
 import { reportProblems, reportStale } from '../report.js';
 import { DeletedReleases } from './deleted-releases.js';
 import { EarlierCode } from './earlier-code.js';
+import { tryRelease } from './trial.js';
 
 interface ReleaseFlags extends SourceFlags {
   readonly check?: true;
@@ -108,7 +109,7 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
   return release(generator, terminal);
 }
 
-function release(generator: Generator, terminal: Terminal): ExitCode {
+async function release(generator: Generator, terminal: Terminal): Promise<ExitCode> {
   // Machines may import generated files, whose absence would change their fingerprints.
   writeFiles(generator.generate());
   const result = generator.generate();
@@ -118,7 +119,9 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
   writeFiles(result);
   const changes = listUnreleased(application);
   const indexes = listUnbuiltIndexes(application);
-  const path = isReleased ? undefined : writeRelease(folder, freeze(application));
+  const code = isReleased ? undefined : freeze(application);
+  if (code) await tryRelease(application, code);
+  const path = code && writeRelease(folder, code);
   removeUnusedParts(folder);
   const exitCode = write(generator.generate(), { ...terminal, print: () => undefined });
   if (path === undefined) terminal.print(`Release ${number} is up to date.`);

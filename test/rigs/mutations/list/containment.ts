@@ -158,4 +158,20 @@ export const CONTAINMENT: readonly Mutation[] = [
     test: 'test/project/fresh-modules.test.ts',
     title: 'finds the set-up',
   },
+  {
+    name: 'calls share a function that a statement has changed',
+    file: 'packages/decoraft/src/state-machine/modules/first-evaluation.ts',
+    find: "if (statement.kind !== 'function') this.#forgetChanged();",
+    replace: '',
+    test: 'test/project/differential/written.slow.test.ts',
+    title: 'set and deleted again',
+  },
+  {
+    name: 'a release that cannot load is written',
+    file: 'packages/cli/src/release/release.ts',
+    find: 'if (code) await tryRelease(application, code);',
+    replace: '',
+    test: 'test/project/differential/release.slow.test.ts',
+    title: 'writes no release',
+  },
 ];

@@ -267,6 +267,8 @@ function isStandardContext(value: unknown): value is StandardContext {
 }
 
 function addTag(target: object, tag: MemberTag): void {
+  // A call of a release applies a decorator of the user again, which may call one of ours.
+  if (Object.isFrozen(target)) return;
   const own = ownTags(target);
   Reflect.defineMetadata(TAGS, [...own, tag], target);
 }

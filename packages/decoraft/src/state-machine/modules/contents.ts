@@ -118,5 +118,11 @@ function refuseChange(): never {
 }
 
 function isCollection(object: object): object is Map<unknown, unknown> | Set<unknown> {
-  return object instanceof Map || object instanceof Set;
+  if (!(object instanceof Map || object instanceof Set)) return false;
+  try {
+    return object.size >= 0;
+  } catch {
+    // `Object.create(Map.prototype)` only looks like a Map.
+    return false;
+  }
 }

@@ -29,11 +29,17 @@ export class FirstEvaluation implements Values {
   readonly #reassigned = new Set<Variable>();
   /** The properties that a value without other state had at the end of its declaration. */
   readonly #firstProperties = new Map<Variable, readonly unknown[]>();
+  /** The variables among these that a statement has read, so that any later one may hold their values. */
+  readonly #watched = new Set<Variable>();
   #running: Statement | undefined;
 
   /** The statements that a call may have to run again, in their order. */
   get statements(): readonly Statement[] {
     return this.#statements.filter(({ assigned, kind }) => kind !== 'literal' || assigned.size > 0);
+  }
+
+  get running(): Statement | undefined {
+    return this.#running;
   }
 
   /** Does nothing for a statement that has run already, because an earlier one has needed it. */
@@ -50,6 +56,7 @@ export class FirstEvaluation implements Values {
     } finally {
       this.#running = outer;
     }
+    if (statement.kind !== 'function') this.#forgetChanged();
     statement.declaresMachine = [...statement.assigned].some((each) => isMachineClass(this.values.get(each)));
     if (!statement.declaresMachine) this.#absorbMembers(statement, count);
   }
@@ -60,6 +67,7 @@ export class FirstEvaluation implements Values {
     if (declaration) this.run(declaration);
     if (declaration && !this.values.has(variable))
       throw new ReferenceError(`${name} is used before it has a value; look for a cycle of imports`);
+    if (this.#firstProperties.get(variable)?.length) this.#watched.add(variable);
     if (!this.values.has(variable)) this.#assign(variable, undefined);
     this.#running!.used.add(variable);
     return this.values.get(variable);
@@ -81,11 +89,23 @@ export class FirstEvaluation implements Values {
     return this.#reassigned.has(variable);
   }
 
-  /** Whether a variable is a symbol, frozen data, or a function or enum that still is as it was declared. */
+  /** Whether a variable is a symbol, frozen data, or a function or enum that no statement has changed. */
   isStateless(variable: Variable): boolean {
-    const before = this.#firstProperties.get(variable);
-    if (!before || this.isReassigned(variable)) return false;
-    return before.length === 0 || areIdentical(before, listProperties(this.values.get(variable) as object));
+    return this.#firstProperties.has(variable) && !this.isReassigned(variable);
+  }
+
+  /** Runs after each statement, because a later one may undo a change. */
+  #forgetChanged(): void {
+    for (const variable of this.#watched) {
+      const before = this.#firstProperties.get(variable)!;
+      if (
+        !this.isReassigned(variable) &&
+        areIdentical(before, listProperties(this.values.get(variable) as object))
+      )
+        continue;
+      this.#firstProperties.delete(variable);
+      this.#watched.delete(variable);
+    }
   }
 
   #declare(variable: Variable, value: unknown): void {

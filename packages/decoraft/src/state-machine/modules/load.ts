@@ -30,14 +30,13 @@ type ReleasedClass = new (...args: never[]) => StateMachine;
  *
  * @throws What a module throws. DecoraftError `SchemaMismatch` for the release of a later Decoraft.
  */
-export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[] {
+export function loadProgram(released: ReleasedProgram, program = new Program()): readonly ReleasedClass[] {
   const { classes, externals, modules, version } = released;
   if (version !== VERSION)
     throw new DecoraftError(
       'SchemaMismatch',
       `a release needs version ${version} of its globals, but this Decoraft has ${VERSION}; upgrade Decoraft`,
     );
-  const program = new Program();
   const shared = {
     ...program.globals.variables,
     ...createModuleValues(released, program),

@@ -9,6 +9,12 @@ import { Statement, type StatementKind, type Variable } from './variables.js';
 type Binding = Readonly<Pick<Variable, 'value'>>;
 type AnyFunction = (...args: unknown[]) => unknown;
 
+/** The outcome of a standard decorator. */
+interface Decorated {
+  readonly result: unknown;
+  readonly initializers: readonly AnyFunction[];
+}
+
 /** See https://standardschema.dev. */
 const STANDARD_SCHEMA = '~standard';
 
@@ -38,12 +44,21 @@ export class ModuleApi {
     };
   }
 
-  /** Returns the object of `import * as name`. */
-  namespace(members: Readonly<Record<string, Binding>>): Binding {
+  /** Returns the object of `import * as name`. @param module Set if these are all its members. */
+  namespace(members: Readonly<Record<string, Binding>>, module?: string): Binding {
+    const known = module === undefined ? undefined : this.#program.namespaces.get(module);
+    if (known) return { value: known };
     const namespace: object = Object.create(null);
     for (const [name, member] of Object.entries(members))
       Object.defineProperty(namespace, name, { enumerable: true, get: () => member.value });
+    Object.defineProperty(namespace, Symbol.toStringTag, { value: 'Module' });
+    if (module !== undefined) this.#program.namespaces.set(module, namespace);
     return { value: Object.freeze(namespace) };
+  }
+
+  /** Names the function or class of an `export default`, which released code declares as `$$default`. */
+  nameDefault(value: Function): Function {
+    return value.name === '$$default' ? Object.defineProperty(value, 'name', { value: 'default' }) : value;
   }
 
   /** @param run Returns the exports of each entry, such as `dayjs` and `dayjs/plugin/utc`. */
@@ -71,7 +86,10 @@ export class ModuleApi {
   /** Returns the holder of the value of a static field. */
   staticValue(owner: Function, name: string, compute: () => unknown): Pick<Variable, 'value'> {
     if (this.#program.isRepeatingMachine) return { value: undefined };
-    return this.#isLasting(owner) ? this.#declare(`${owner.name}.${name}`, compute) : { value: compute() };
+    if (!this.#isLasting(owner)) return { value: compute() };
+    const variable = this.#declare(`${owner.name}.${name}`, compute);
+    variable.isReadByCalls = true;
+    return variable;
   }
 
   staticField(owner: Function, name: string, compute: () => unknown): void {
@@ -83,7 +101,7 @@ export class ModuleApi {
   }
 
   staticBlock(owner: Function, run: () => void): void {
-    if (this.#isLasting(owner)) this.#declare(`a static block of ${owner.name}`, run).isReadByCalls = false;
+    if (this.#isLasting(owner)) this.#declare(`a static block of ${owner.name}`, run);
     else if (!this.#program.isRepeatingMachine) run();
   }
 
@@ -91,6 +109,7 @@ export class ModuleApi {
   options(compute: () => unknown): unknown {
     if (!this.#program.firstEvaluation) return compute();
     const variable = this.#declare('the options of a decorator', compute);
+    variable.isReadByCalls = true;
     return forward(this.#peek(variable), () => variable.value);
   }
 
@@ -103,36 +122,57 @@ export class ModuleApi {
   decorator(compute: () => AnyFunction): AnyFunction {
     if (!this.#program.firstEvaluation) return this.#program.isRepeatingMachine ? () => undefined : compute();
     const decorator = this.#declare('a decorator', compute);
-    decorator.isReadByCalls = false;
-    return (...args) => {
-      const [target, context, descriptor] = args;
-      const isStandard = isObject(context);
-      const isLegacyMethod = !isStandard && isObject(descriptor);
-      const original = { ...(descriptor as PropertyDescriptor) };
-      // The class is frozen after the first run, and already has its initializers.
-      const copyArguments = (): unknown[] => {
-        if (isStandard) return [target, { ...context, addInitializer() {} }];
-        return isLegacyMethod ? [target, context, { ...original }] : args;
+    const getDecorator = (): AnyFunction => decorator.value as AnyFunction;
+    return (...args) =>
+      isObject(args[1])
+        ? this.#applyStandard(getDecorator, args[0], args[1] as unknown as DecoratorContext)
+        : this.#applyLegacy(getDecorator, args);
+  }
+
+  #applyLegacy(getDecorator: () => AnyFunction, args: readonly unknown[]): unknown {
+    const [target, name, descriptor] = args;
+    const original = isPlainObject(descriptor) ? { ...descriptor } : undefined;
+    const applied = this.#declare('a decorated member', () => {
+      if (!original) return getDecorator()(...args);
+      const copy = { ...original };
+      return getDecorator()(target, name, copy) ?? copy;
+    });
+    const first = this.#peek(applied);
+    if (!isPlainObject(first)) return first;
+    const properties = Object.entries(first).map(([key, value]) => {
+      if (typeof value !== 'function' || value === original?.[key]) return [key, value];
+      applied.isReadByCalls = true;
+      return [key, forward(value, () => Reflect.get(applied.value as object, key))];
+    });
+    return Object.fromEntries(properties);
+  }
+
+  #applyStandard(getDecorator: () => AnyFunction, target: unknown, context: DecoratorContext): unknown {
+    const applied = this.#declare('a decorated member', () => {
+      const initializers: AnyFunction[] = [];
+      const addInitializer = (initializer: AnyFunction): void => void initializers.push(initializer);
+      return { result: getDecorator()(target, { ...context, addInitializer }), initializers };
+    });
+    const first = this.#peek(applied) as Decorated;
+    const getCurrent = (): Decorated => applied.value as Decorated;
+    const isStatic = context.kind === 'class' || context.static;
+    const forwardInitializer = (getInitializer: () => unknown): AnyFunction => {
+      const run = (receiver: unknown, args: unknown[]) =>
+        Reflect.apply(getInitializer() as AnyFunction, receiver, args);
+      const runOnce = (receiver: unknown, args: unknown[]) =>
+        this.#peek(this.#declare('an initializer', () => run(receiver, args)));
+      applied.isReadByCalls ||= !isStatic;
+      return function (this: unknown, ...args) {
+        return (isStatic ? runOnce : run)(this, args);
       };
-      const variable = this.#declare('a decorated member', () => {
-        const given = this.#program.firstEvaluation ? args : copyArguments();
-        const result = (decorator.value as AnyFunction)(...given);
-        return isLegacyMethod ? (result ?? given[2]) : result;
-      });
-      const first = this.#peek(variable);
-      variable.isReadByCalls = false;
-      const forwardReplaced = (value: unknown, before: unknown, getCurrent: () => unknown): unknown => {
-        if (value === before || isPrimitive(value) || isMachineClass(value)) return value;
-        variable.isReadByCalls = true;
-        return forward(value, getCurrent);
-      };
-      if (!isLegacyMethod) return forwardReplaced(first, target, () => variable.value);
-      const properties = Object.entries(first as object).map(([key, value]) => {
-        const getCurrent = (): unknown => Reflect.get(variable.value as object, key);
-        return [key, forwardReplaced(value, Reflect.get(original, key), getCurrent)];
-      });
-      return Object.fromEntries(properties);
     };
+    for (const at of first.initializers.keys())
+      context.addInitializer(forwardInitializer(() => getCurrent().initializers[at]));
+    if (first.result === undefined || first.result === target || context.kind === 'class')
+      return first.result;
+    if (context.kind === 'field') return forwardInitializer(() => getCurrent().result);
+    applied.isReadByCalls = true;
+    return forward(first.result, () => getCurrent().result);
   }
 
   #isLasting(owner: Function): boolean {
@@ -141,6 +181,7 @@ export class ModuleApi {
 
   #declare(name: string, compute: () => unknown): Variable {
     const variable = this.#program.createVariable(`${name} of ${this.#name}`);
+    variable.isReadByCalls = false;
     this.#program.firstEvaluation!.run(new Statement('member', [variable], () => [compute()]));
     return variable;
   }

@@ -44,21 +44,31 @@ export class Program implements Realm {
   });
   /** Set until all statements have run once. */
   firstEvaluation: FirstEvaluation | undefined = new FirstEvaluation();
-  readonly #variables = new Map<string, Variable>();
+  /** Receives each use of a variable outside of any call. */
+  onUseOutside: (() => void) | undefined;
+  /** All that the first evaluation has created. */
+  readonly variables: Variable[] = [];
+  /** The objects of `import * as name`, by their modules. */
+  readonly namespaces = new Map<string, object>();
+  readonly #byName = new Map<string, Variable>();
   /** The properties of global objects that statements have assigned, such as `globalThis.settings`. */
   readonly #globalVariables = new Map<GlobalProperty, Variable>();
+  /** The statements that have read such a property before any has assigned it. */
+  readonly #earlyReaders = new Map<GlobalProperty, Set<Statement>>();
   /** The values that calls borrow. */
   #lasting: Scope | undefined;
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */
   getVariable(module: string, name: string): Variable {
     const fullName = `${name} of ${module}`;
-    if (!this.#variables.has(fullName)) this.#variables.set(fullName, this.createVariable(fullName));
-    return this.#variables.get(fullName)!;
+    if (!this.#byName.has(fullName)) this.#byName.set(fullName, this.createVariable(fullName));
+    return this.#byName.get(fullName)!;
   }
 
   createVariable(name: string): Variable {
-    return new Variable(name, this.#getValues);
+    const variable = new Variable(name, this.#getValues);
+    if (this.firstEvaluation) this.variables.push(variable);
+    return variable;
   }
 
   /** @param onEvaluated Receives the values of all variables, before any is frozen. */
@@ -73,6 +83,14 @@ export class Program implements Realm {
     assignLifetimes(evaluation);
   }
 
+  /** Runs all statements that any call could run, also after a fault. */
+  computeAll(): void {
+    this.dropLasting();
+    runInContext(new CallContext(this, createLoadingSources(), 'a module'), () => {
+      for (const variable of this.variables) if (variable.isReadByCalls) void variable.value;
+    });
+  }
+
   /** Whether a call runs the declaration of a machine again, for its effects. It drops the second class. */
   get isRepeatingMachine(): boolean {
     return (findScopeSlot(this)?.scope as Scope | undefined)?.running?.declaresMachine ?? false;
@@ -82,6 +100,7 @@ export class Program implements Realm {
 
   #getScope(): Scope {
     const slot = findScopeSlot(this);
+    if (!slot) this.onUseOutside?.();
     if (!slot) return new Scope(COMPUTED.outside, this.#borrow);
     slot.scope ??= this.#createScope(slot);
     return slot.scope as Scope;
@@ -123,8 +142,11 @@ export class Program implements Realm {
   #findGlobal(property: GlobalProperty, creates: boolean): Variable | undefined {
     const scope = findScopeSlot(this)?.scope as Scope | undefined;
     const known = this.#globalVariables.get(property) ?? scope?.globalVariables.get(property);
+    const reader = known ? undefined : this.firstEvaluation?.running;
+    if (reader) this.#earlyReaders.set(property, (this.#earlyReaders.get(property) ?? new Set()).add(reader));
     if (known || !creates) return known;
     const variable = this.createVariable(String(property));
+    if (reader) for (const { used } of this.#earlyReaders.get(property)!) used.add(variable);
     (this.firstEvaluation ? this.#globalVariables : this.#getScope().globalVariables).set(property, variable);
     return variable;
   }

@@ -5,7 +5,7 @@ export type StatementKind =
   /** Declares functions, which have no state apart from their properties. In old releases, also a class. */
   | 'function'
   | 'enum'
-  /** Declares values, and neither calls nor assigns anything. */
+  /** Has no effect that a call needs, apart from the values that it declares. */
   | 'literal'
   /** Declares or assigns values, and may call anything. */
   | 'computed'

@@ -81,7 +81,10 @@ function divertChanges(object: Members, path: string, changes: GlobalChanges): M
     return true;
   };
   return new Proxy(object, {
-    get: (target, key) => changes.read(toProperty(key)) ?? Reflect.get(target, key),
+    get(target, key) {
+      const assigned = changes.read(toProperty(key));
+      return assigned === undefined ? Reflect.get(target, key) : assigned;
+    },
     has: (target, key) => key in target || changes.read(toProperty(key)) !== undefined,
     set: (_target, key, value) => write(key, value),
     defineProperty: (_target, key, property) => write(key, property.value ?? property.get?.()),
