@@ -33,7 +33,7 @@ const SLICE_MS = 4;
 export const LONG_SLICE_MS = 20;
 /**
  * Each millisecond by which a slice is too long adds a turn without work, for at most this share of the slice's time.
- * A message needs several turns from one socket to the next, and Node.js accepts only one connection per turn.
+ * A message needs several turns from one socket to the next.
  */
 const REST_SHARE = 0.25;
 const MAX_REST_TURNS = 16;
@@ -101,6 +101,8 @@ export class WorkScheduler {
   #postponements = 0;
   #otherWorkMs = 0;
   #isSlicePlanned = false;
+  /** Whether the server has accepted a connection in this turn of the event loop. */
+  #hasAccepted = false;
   /** The start of the running work, if there is any. */
   #startMs: number | undefined;
   /** The kind and the source of the running work, if they are known. */
@@ -251,6 +253,15 @@ export class WorkScheduler {
     this.#otherWorkMs += durationMs;
   }
 
+  /**
+   * Must be called for each accepted connection. Node.js accepts only one per turn, and the others wait in the kernel,
+   * where the node can neither serve nor refuse them. If the turns were too few, it would only ever reach HTTP
+   * requests whose callers have timed out. So while connections arrive, each millisecond of a slice adds a turn.
+   */
+  recordConnection(): void {
+    this.#hasAccepted = true;
+  }
+
   #getQueue(kind: Kind): KindQueue {
     let queue = this.#queues.get(kind);
     if (!queue) {
@@ -336,16 +347,23 @@ export class WorkScheduler {
   }
 
   #beginSlice(restedTurns: number, restStartMs: number): void {
-    const usedMs = this.totalMs - this.#sliceStartMs;
-    const needsRest = restedTurns + 1 <= Math.min(MAX_REST_TURNS, usedMs - SLICE_MS);
-    if (needsRest && this.#clock.monotonicMs() - restStartMs < REST_SHARE * usedMs)
-      return this.#soon(() => this.#beginSlice(restedTurns + 1, restStartMs));
+    const needsRest = this.#needsRest(restedTurns, restStartMs);
+    this.#hasAccepted = false;
+    if (needsRest) return this.#soon(() => this.#beginSlice(restedTurns + 1, restStartMs));
     this.#isSlicePlanned = false;
     this.#sliceStartMs = this.totalMs;
     this.#sliceCount += 1;
     this.#hasSliceWorked = false;
     this.overruns.recordSlice();
     runWithoutContext(this.#runQueued);
+  }
+
+  /** Whether another turn without work must precede the next slice. */
+  #needsRest(restedTurns: number, restStartMs: number): boolean {
+    const usedMs = this.totalMs - this.#sliceStartMs;
+    if (this.#hasAccepted && restedTurns < usedMs) return true;
+    if (restedTurns + 1 > Math.min(MAX_REST_TURNS, usedMs - SLICE_MS)) return false;
+    return this.#clock.monotonicMs() - restStartMs < REST_SHARE * usedMs;
   }
 
   readonly #runQueued = (): void => {

@@ -1,5 +1,8 @@
-import { expect, it } from 'vitest';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
 import { VirtualClock } from '../../src/base/index.js';
+import { RpcServer } from '../../src/rpc/server/index.js';
 import { WorkScheduler } from '../../src/rpc/work-scheduler.js';
 
 it('busy sources get equal time, whatever the size and the number of their calls', () => {
@@ -48,6 +51,37 @@ it('a paused source keeps its order, and its other kinds continue', () => {
   void scheduler.run('commands', 'eve', () => done.push('command'));
   runFor(2);
   expect(done).toEqual(['ada', 'command', 'first', 'second']);
+});
+
+it('a flood of connections leaves turns for work', () => {
+  const { callbacks, keepBusy, scheduler, usedMs } = start();
+  keepBusy('queries', 'ada', 4);
+  for (let turn = 0; turn < 100; turn++) {
+    scheduler.recordConnection();
+    callbacks.shift()!();
+  }
+  expect(usedMs.get('ada')).toBeGreaterThanOrEqual(80);
+});
+
+it('a busy server accepts a waiting connection for each millisecond of its work', async () => {
+  const clock = new VirtualClock();
+  const server = new RpcServer({ address: '127.0.0.1:0', clock });
+  await server.listen();
+  let isBusy = true;
+  onTestFinished(() => {
+    isBusy = false;
+    return server.close();
+  });
+  const [host = '', port] = server.address.split(':');
+  const sockets = Array.from({ length: 100 }, () => connect({ host, port: Number(port) }).resume());
+  for (const socket of sockets) socket.write('GET / HTTP/1.0\r\n\r\n');
+  const work = (): void => {
+    clock.advance(4);
+    if (isBusy) server.scheduler.enqueue('queries', 'ada', work);
+  };
+  server.scheduler.enqueue('queries', 'ada', work);
+  await Promise.all(sockets.map((socket) => once(socket, 'close')));
+  expect(server.scheduler.totalMs).toBeLessThan(150);
 });
 
 function start() {

@@ -125,6 +125,20 @@ export const USERS: readonly Mutation[] = [
     replace: 'MAX_SKIPPED_TURNS = 0',
   },
   {
+    name: 'shared time: a busy server accepts one connection per slice',
+    test: 'packages/decoraft/test/rpc/work-scheduler.test.ts',
+    file: 'packages/decoraft/src/rpc/work-scheduler.ts',
+    find: 'this.#hasAccepted = true;',
+    replace: 'this.#hasAccepted = false;',
+  },
+  {
+    name: 'shared time: new connections stop all work',
+    test: 'packages/decoraft/test/rpc/work-scheduler.test.ts',
+    file: 'packages/decoraft/src/rpc/work-scheduler.ts',
+    find: 'this.#hasAccepted && restedTurns < usedMs',
+    replace: 'this.#hasAccepted',
+  },
+  {
     name: 'shared time: replies wait for the next slow call',
     test: 'packages/decoraft/test/rpc/work-scheduler.test.ts',
     file: 'packages/decoraft/src/rpc/work-scheduler.ts',

@@ -137,6 +137,7 @@ export class RpcServer {
       refusals,
       requiresTls: tls !== undefined && !insecure,
       authenticates: authenticator !== undefined,
+      onConnection: () => scheduler.recordConnection(),
     });
     this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
     const isDraining = () => this.#closing !== undefined;

@@ -89,6 +89,8 @@ export interface WebSocketListenerOptions {
   readonly refusals?: ThrottledLogger;
   /** Whether clients must authenticate before they may send large messages. */
   readonly authenticates?: boolean;
+  /** Called for each accepted socket, before its first byte. */
+  readonly onConnection?: () => void;
 }
 
 /** Enough for a hello with a large token. */
@@ -111,6 +113,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits, options.routes?.api !== undefined);
       if (options.tls) addTls(server, options.tls);
+      if (options.onConnection) server.on('connection', options.onConnection);
       const findSeat = options.seats && seatSockets(server, options.seats);
       const warnings = new ThrottledLogger(options.logger, systemClock, MAX_LOGGED_ORIGINS);
       const webSockets = new WebSocketServer({
