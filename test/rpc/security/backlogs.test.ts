@@ -1,4 +1,3 @@
-import { cmd, qry, StateMachine } from 'decoraft';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
 import {
   encodeProposal,
@@ -9,46 +8,11 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, test } from 'vitest';
 import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
-
-class Stop extends StateMachine {
-  static override readonly access = 'everybody';
-
-  private texts: string[] = [];
-
-  /** Passes a text along a route. The last stop keeps it, or throws if it is empty. */
-  @cmd pass(route: string[], text: string): void {
-    if (route.length > 0) this.send(Stop, 'stops', route[0]).pass(route.slice(1), text);
-    else if (text === '') throw new Error('empty');
-    else this.texts.push(text.padEnd(1_000));
-  }
-
-  @cmd passLater(route: string[], text: string): void {
-    this.schedule(0, 'pass', route, text);
-  }
-
-  @cmd remove(): void {
-    this.destroy();
-  }
-
-  @qry read(): string[] {
-    return this.texts.map((text) => text.trim());
-  }
-}
-
-defineOperations(
-  Stop,
-  `
-machine Stop
-cmd pass(route: string[], text: string): void
-cmd passLater(route: string[], text: string): void
-cmd remove(): void
-qry read(): string[]
-`,
-);
+import { Stop } from './generated/operations.js';
 
 const STOPS = machineId('stops');
 const QUOTA = 5;

@@ -17,7 +17,9 @@ import { describe, expect, it } from 'vitest';
 import { getFields } from '../../../packages/decoraft/src/state-machine/fields/machine-state.js';
 import { weighState } from '../../../packages/decoraft/src/state-machine/fields/memory.js';
 import { seeds } from '../../support/seeds.js';
-import { NEVER, Plain, Reference, STEPS } from './transactions/machines.js';
+import { Plain } from './transactions/generated/operations.js';
+import { NEVER, STEPS } from './transactions/plain.machine.js';
+import { Reference } from './transactions/reference.js';
 
 describe('a command that throws changes nothing', () => {
   // Each machine throws at 16 steps: 960 cases, and 10,560 with DECORAFT_TEST_SCALE=11.
@@ -109,7 +111,7 @@ describe('a command that succeeds', () => {
 // The quotas of entities rely on this: replicas skip different measurements.
 it('no command adds more to the weight of a state than it reports', { tags: 'sampled' }, () => {
   for (const seed of seeds(100)) {
-    const replica = createReplica(Object.assign(new Plain(), { isExotic: seed % 3 === 0 }));
+    const replica = createReplica(new Plain(seed % 3 === 0));
     const [log, machine] = [new Log([replica]), replica.machines.find(machineId('machine'))!.active];
     let maxBytes = 0;
     Object.assign(machine, { footprint: { grow: (bytes: number) => (maxBytes += bytes) } });
@@ -127,7 +129,7 @@ it('no command adds more to the weight of a state than it reports', { tags: 'sam
  * @returns The proxies that are left in the state.
  */
 function runRandomMachine(seed: number): readonly unknown[] {
-  const create = (type: typeof Plain): Plain => Object.assign(new type(), { isExotic: seed % 3 === 0 });
+  const create = (type: typeof Plain): Plain => new type(seed % 3 === 0);
   const plain = create(Plain);
   const first = createReplica(plain);
   const second = createReplica(create(Plain));

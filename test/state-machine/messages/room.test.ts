@@ -1,4 +1,3 @@
-import { cmd, qry, StateMachine, type TimerId } from 'decoraft';
 import type { LoggedPrincipal, StoredQuotas } from 'decoraft/internal/base';
 import {
   encodeProposal,
@@ -8,10 +7,11 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
+import { Depot } from './generated/operations.js';
 
 const DEPOTS = machineId('depots');
 const BACKEND = { id: 'backend', roles: ['decoraft:admin'] };
@@ -163,76 +163,6 @@ function blockRoom(log: DepotLog): void {
 }
 
 type Request = readonly [key: string, method: keyof Depot, ...args: unknown[]];
-
-type Work = 'plan' | 'publish' | 'store';
-
-class Depot extends StateMachine {
-  static override readonly roles = ['*'];
-  static override readonly access = 'everybody';
-  static override readonly commandsThatAddData = ['store', 'plan', 'publish'];
-
-  private texts: string[] = [];
-
-  @cmd store(size: number, _load?: string): void {
-    this.texts.push('x'.repeat(size));
-  }
-
-  /** Ignores errors, which must not let a part of the work through. */
-  @cmd plan(count: number): void {
-    this.store(count);
-    try {
-      for (let at = 0; at < count; at++) this.schedule(1e9, 'remove');
-    } catch {
-      this.store(0);
-    }
-  }
-
-  @cmd publish(readers: number, bytes = 0): void {
-    const load = 'x'.repeat(bytes);
-    for (let at = 0; at < readers; at++) this.send(Depot, 'depots', `r${at}`).store(0, load);
-  }
-
-  @cmd tell(key: string, method: Work, size: number): void {
-    this.send(Depot, 'depots', key)[method](size);
-  }
-
-  @cmd purge(key: string): void {
-    this.send(Depot, 'depots', key).remove();
-  }
-
-  @cmd defer(method: Work, size: number, bytes = 0): void {
-    if (method === 'plan') this.schedule(0, 'plan', size);
-    else this.schedule(0, 'publish', size, bytes);
-  }
-
-  @cmd drop(timer: number): void {
-    this.cancel(timer as TimerId);
-  }
-
-  @cmd remove(): void {
-    this.destroy();
-  }
-
-  @qry read(): number[] {
-    return this.texts.map(({ length }) => length);
-  }
-}
-
-defineOperations(
-  Depot,
-  `
-machine Depot
-cmd store(size: number, load?: string): void
-cmd plan(count: number): void
-cmd publish(readers: number, bytes?: number): void
-cmd tell(key: string, method: string, size: number): void
-cmd purge(key: string): void
-cmd defer(method: string, size: number, bytes?: number): void
-cmd drop(timer: number): void
-cmd remove(): void
-qry read(): number[]
-`,
-);
 
 function createUser(quotas: Partial<StoredQuotas>): LoggedPrincipal {
   return { id: 'eve', roles: [], quotas: { ...DEFAULT_QUOTAS, ...quotas } };

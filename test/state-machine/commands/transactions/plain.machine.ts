@@ -1,5 +1,4 @@
 import { cmd, event, StateMachine, sub, type TimerId } from 'decoraft';
-import { defineOperations } from 'decoraft/generated/server';
 import { RandomSteps } from './random-steps.js';
 
 export const STEPS = 16;
@@ -8,7 +7,7 @@ export const NEVER = -1;
 
 /** Runs random steps on its fields, events and timers, and throws before a given step. */
 export class Plain extends StateMachine {
-  isExotic = false;
+  isExotic: boolean;
   map = new Map<unknown, unknown>([
     ['b', { a: 1, b: 2 }],
     ['a', [1, 2]],
@@ -21,6 +20,11 @@ export class Plain extends StateMachine {
   declare optional?: unknown;
 
   @sub onStep = event<() => number>();
+
+  constructor(isExotic: boolean) {
+    super();
+    this.isExotic = isExotic;
+  }
 
   @cmd run(seed: number, failAt: number): string {
     const steps = new RandomSteps(seed, [this.map, this.set, this.list, this.record], this.isExotic);
@@ -52,16 +56,3 @@ export class Plain extends StateMachine {
     }
   }
 }
-
-/** The expected behaviour: it needs no rollback, because it throws before its first step. */
-export class Reference extends Plain {
-  static readonly $withoutRollback = true;
-
-  override run(seed: number, failAt: number): string {
-    return super.run(seed, failAt === NEVER ? NEVER : 0);
-  }
-}
-
-const TABLE = 'machine Plain\nsub onStep(): number\ncmd run(seed: number, failAt: number): string';
-
-for (const type of [Plain, Reference]) defineOperations(type, TABLE);

@@ -1,0 +1,36 @@
+import { cmd, qry, ref, StateMachine, table } from 'decoraft';
+
+function isRefused(use: () => unknown): boolean {
+  try {
+    use();
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+export class Intruder extends StateMachine {
+  static override readonly access = () => true;
+  private rows = table<number, number>();
+  /** Replicas wake an entity within different calls. */
+  private stored = { isRefused: isRefused(() => this.context.principal) };
+
+  @cmd storeGetter(kind: 'row' | 'timer' | 'call'): void {
+    const uses = {
+      row: () => this.rows.set(1, 1),
+      timer: () => this.schedule(1e9, 'touch'),
+      call: () => ref(Intruder, 'intruders', 'other').touch(),
+    };
+    this.stored = {
+      get isRefused() {
+        return isRefused(uses[kind]);
+      },
+    };
+  }
+
+  @cmd touch(): void {}
+
+  @qry wasRefused(other?: string): boolean {
+    return other ? ref.asSystem(Intruder, 'intruders', other).wasRefused() : this.stored.isRefused;
+  }
+}
