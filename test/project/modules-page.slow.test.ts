@@ -2,9 +2,8 @@
 import { runPure } from 'decoraft/internal/state-machine';
 import { afterAll, expect, it, vi } from 'vitest';
 import { findRunningLine } from '../../packages/decoraft/src/state-machine/fields/source-lines.js';
-import { loadProgram } from '../../packages/decoraft/src/state-machine/modules/load.js';
+import { openProgram } from '../../packages/decoraft/src/state-machine/modules/load.js';
 import { ModuleApi } from '../../packages/decoraft/src/state-machine/modules/module-api.js';
-import { Program } from '../../packages/decoraft/src/state-machine/modules/program.js';
 import type { Statement } from '../../packages/decoraft/src/state-machine/modules/variables.js';
 import { PAGES } from '../support/documentation.js';
 import { Project } from './project.js';
@@ -40,9 +39,8 @@ function load() {
     return statement;
   });
   try {
-    const program = new Program();
-    const [type] = loadProgram(toReleased(project, 'till.ts', 'Till'), program);
-    return { lines, program, methods: type!.prototype as Record<string, () => unknown> };
+    const { classes, program } = openProgram(toReleased(project, 'till.ts', 'Till'));
+    return { lines, program, methods: classes[0]!.prototype as Record<string, () => unknown> };
   } finally {
     spy.mockRestore();
   }

@@ -80,7 +80,7 @@ export const COLLECTIONS: readonly Mutation[] = [
     name: 'versions: a migration drops the result of migrate()',
     focus: 'migrations',
     file: 'packages/decoraft/src/state-machine/replica/machines/migration.ts',
-    find: 'result = runPure(findRealm(self), () => runUserCode(() => self.migrate!(old)), where);',
+    find: 'result = runInContext(context, () => runUserCode(() => self.migrate!(old)));',
     replace: 'result = {};',
   },
 ];

@@ -8,7 +8,8 @@ import { decodeState } from './decoder.js';
 import { type EncodedValue, encodeRowValue } from './encoder.js';
 import { runReadOnly } from './read-only/read-only-run.js';
 import { type Realm, runInContext } from '../realm/realm.js';
-import { createFixedSources } from '../realm/sources.js';
+import { runProbed } from '../realm/probes.js';
+import type { Sources } from '../realm/sources.js';
 import { createFieldsContext } from './structured-clone.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
@@ -72,11 +73,13 @@ export function listIndexKeys(
   realm: Realm | undefined,
   where: string,
 ): readonly OrderedKey[] {
-  return runReadOnly({ where }, (run) => {
-    const value = run.view(row.value, 'the row');
-    const key = run.view(row.key, 'the key of the row') as OrderedKey;
-    return callPure(realm, where, () => run.unwrapResult(callIndex(index, value, key)));
-  });
+  const readKeys = (sources: Sources): readonly OrderedKey[] =>
+    runReadOnly({ where }, (run) => {
+      const value = run.view(row.value, 'the row');
+      const key = run.view(row.key, 'the key of the row') as OrderedKey;
+      return callPure(realm, sources, where, () => run.unwrapResult(callIndex(index, value, key)));
+    });
+  return runProbed({ where, run: readKeys });
 }
 
 function callIndex(index: AnyIndex, value: unknown, key: OrderedKey): readonly OrderedKey[] {
@@ -100,9 +103,14 @@ export function copyFrozen(value: unknown, where: string): unknown {
   return decodeState(encodeRowValue(value, where).value);
 }
 
-/** Runs a function of the user that may only depend on its arguments. */
-export function callPure<Result>(realm: Realm | undefined, where: string, call: () => Result): Result {
-  return runInContext(createFieldsContext(realm, createFixedSources(0), where), () => runUserCode(call));
+/** Runs a function of the user that may only depend on its arguments, with the sources of `runProbed`. */
+export function callPure<Result>(
+  realm: Realm | undefined,
+  sources: Sources,
+  where: string,
+  call: () => Result,
+): Result {
+  return runInContext(createFieldsContext(realm, sources, where), () => runUserCode(call));
 }
 
 /** @throws DecoraftError `InvalidArgument`; what an index throws. */

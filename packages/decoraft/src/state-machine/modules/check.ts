@@ -1,9 +1,9 @@
 /** Tries a release out before it is written. A node does not repeat this, because it doubles the time to load. */
 import { getErrorMessage } from '../../base/index.js';
 import { findLine, findRunningLine, toSourceStack } from '../fields/source-lines.js';
+import { runConstructor } from '../realm/realm.js';
 import { isMachineClass, readContents } from './contents.js';
-import { loadProgram, type ReleasedProgram } from './load.js';
-import { Program } from './program.js';
+import { openProgram, type ReleasedProgram } from './load.js';
 import type { Variable } from './variables.js';
 
 const FRAME_OF_RELEASE = /([^\s(]+:\d+)\)? \[release \d+\]/;
@@ -18,8 +18,8 @@ const REPEATED =
  * @throws Error With the file and line of the first problem.
  */
 export async function checkProgram(released: ReleasedProgram): Promise<void> {
-  const program = new Program();
-  locateError(() => loadProgram(released, program), 'A node could not load this code');
+  const { classes, program } = locateError(() => openProgram(released), 'A node could not load this code');
+  locateError(() => classes.forEach(probeConstructor), 'A node would refuse this class');
   const machines = program.variables.filter(
     (each) => each.lifetime === 'constant' && isMachineClass(each.value),
   );
@@ -37,6 +37,17 @@ export async function checkProgram(released: ReleasedProgram): Promise<void> {
     throw new Error(
       `${lateLine}: a promise or timer uses a top-level value after the modules have loaded. No call would see its effect, so do that work synchronously`,
     );
+}
+
+/** Throws if the initial fields depend on the clock. Other errors may only be due to missing arguments. */
+function probeConstructor(type: new () => unknown): void {
+  runConstructor(type, () => {
+    try {
+      return new type();
+    } catch {
+      return undefined;
+    }
+  });
 }
 
 function locateError<Result>(run: () => Result, remedy: string): Result {

@@ -2,27 +2,35 @@
  * Runs all statements of a release once, in the order of JavaScript, and records the variables that each uses.
  * The record only depends on the code, so it is the same on all replicas.
  */
-import { createFixedSources, type Sources } from '../realm/sources.js';
+import { areAlike, createProbeError, type ProbedInput } from '../realm/probes.js';
+import type { Sources } from '../realm/sources.js';
 import { isImmutable, isMachineClass, isPlainFunction, listProperties } from './contents.js';
 import type { Statement, Values, Variable } from './variables.js';
 
 /**
  * Returns the sources for code that loads once for all calls. Libraries such as cuid2 need `crypto` while they load,
- * so it works, but its bytes are not secret.
+ * so it works, with the numbers of the probe.
  */
-export function createLoadingSources(onSecret?: () => void): Sources {
-  const sources = createFixedSources(0);
-  const fillSecret = (bytes: Uint8Array): void => {
-    onSecret?.();
-    bytes.set(bytes.map(() => sources.random() * 256));
+export function createLoadingSources(probe: Sources, onRead?: (input: ProbedInput) => void): Sources {
+  const random = (): number => {
+    onRead?.('random');
+    return probe.random();
   };
-  return { ...sources, fillSecret };
+  return {
+    now() {
+      onRead?.('clock');
+      return probe.now();
+    },
+    random,
+    fillSecret: (bytes) => bytes.set(bytes.map(() => random() * 256)),
+    noteDate: (timeMs) => probe.noteDate?.(timeMs),
+  };
 }
 
 export class FirstEvaluation implements Values {
   /** In the order in which the variables have received their first values. */
   readonly values = new Map<Variable, unknown>();
-  readonly sources = createLoadingSources(() => (this.#running!.hasDrawnSecret = true));
+  readonly sources: Sources;
   /** In the order in which they have started. */
   #statements: Statement[] = [];
   readonly #started = new Set<Statement>();
@@ -32,6 +40,12 @@ export class FirstEvaluation implements Values {
   /** The variables among these that a statement has read, so that any later one may hold their values. */
   readonly #watched = new Set<Variable>();
   #running: Statement | undefined;
+
+  constructor(probe: Sources) {
+    this.sources = createLoadingSources(probe, (input) => {
+      this.#running!.reads[input] ??= new Error('a read');
+    });
+  }
 
   /** The statements that a call may have to run again, in their order. */
   get statements(): readonly Statement[] {
@@ -78,6 +92,31 @@ export class FirstEvaluation implements Values {
     if (variable.declaration) this.run(variable.declaration);
     this.#reassigned.add(variable);
     this.#assign(variable, value);
+  }
+
+  /**
+   * Compares the variables with those of the same code under another probe. Libraries may differ: each call loads them
+   * again. So may the seed within an instance, such as a generator of IDs, which each call creates again.
+   *
+   * @throws TypeError With the first variable that differs.
+   */
+  assertAlike(other: FirstEvaluation, varied: ProbedInput): void {
+    const theirs = other.#listOwnValues();
+    for (const [at, { statement, value, variable }] of this.#listOwnValues().entries())
+      if (!areAlike(value, theirs[at]?.value, varied === 'clock'))
+        throw createProbeError(`the top-level value ${variable.name}`, varied, statement.reads[varied]);
+  }
+
+  #listOwnValues() {
+    return this.statements
+      .filter(({ kind }) => kind !== 'library')
+      .flatMap((statement) =>
+        Array.from(statement.assigned, (variable) => ({
+          statement,
+          variable,
+          value: this.values.get(variable),
+        })),
+      );
   }
 
   noteEffect(): void {
@@ -127,10 +166,10 @@ export class FirstEvaluation implements Values {
     const members = new Set(this.#statements.slice(start).filter(({ owner }) => owner === statement));
     if (members.size === 0) return;
     this.#statements = this.#statements.filter((each) => !members.has(each));
-    for (const { declared, hasDrawnSecret, hasEffects, used } of members) {
+    for (const { declared, hasEffects, reads, used } of members) {
       for (const variable of declared) variable.makeConstant(this.values.get(variable));
       for (const variable of used) statement.used.add(variable);
-      statement.hasDrawnSecret ||= hasDrawnSecret;
+      Object.assign(statement.reads, reads);
       statement.hasEffects ||= hasEffects;
     }
   }

@@ -19,7 +19,7 @@ const isKept = ({ lifetime }: Variable): boolean => lifetime === 'kept';
 const isLibrary = ({ declaration }: Variable): boolean => declaration?.kind === 'library';
 const usesKept = ({ used }: Statement): boolean => [...used].some(isKept);
 
-/** Sets the lifetime and the set-up of all variables. @throws TypeError For a constant that should be secret. */
+/** Sets the lifetime and the set-up of all variables. @throws TypeError For a kept value that may hide a time. */
 export function assignLifetimes(evaluation: FirstEvaluation): void {
   const { statements, values } = evaluation;
   for (const [variable, value] of values) if (isMachineClass(value)) variable.makeConstant(value);
@@ -39,28 +39,25 @@ export function assignLifetimes(evaluation: FirstEvaluation): void {
       variable.setup = group.statements;
     }
   }
+  for (const [variable, value] of values) if (isKept(variable)) assertHidesNoTime(variable, value);
   for (const group of findGroups(statements, (variable) => !isConstant(variable)))
     for (const variable of group.variables) variable.lastingSetup = group.statements;
 }
 
 /** Shares the primitives of a declaration, and its functions, enums and frozen data if it never runs again. */
 function shareConstants(declaration: Statement, evaluation: FirstEvaluation): void {
-  const { declared, hasDrawnSecret, used } = declaration;
+  const { declared, used } = declaration;
   const { values } = evaluation;
   for (const variable of declared) {
     const value = values.get(variable);
     // A symbol has an identity, like an object.
     if (!isPrimitive(value) || typeof value === 'symbol' || evaluation.isReassigned(variable)) continue;
-    if (hasDrawnSecret && value !== undefined)
-      throw new TypeError(
-        `crypto has no random values while a module loads, but ${variable.name} needs one; create the value in a command`,
-      );
     variable.makeConstant(value);
   }
   const others = [...used].filter((variable) => !isConstant(variable));
   const isShareable = (variable: Variable): boolean =>
     variable.declaration === declaration && evaluation.isStateless(variable);
-  if (hasDrawnSecret || !others.every(isShareable)) return;
+  if (!others.every(isShareable)) return;
   for (const variable of others) {
     const value = values.get(variable);
     if (!isPrimitive(value)) freezeShallowly(value as object);
@@ -69,8 +66,7 @@ function shareConstants(declaration: Statement, evaluation: FirstEvaluation): vo
 }
 
 /** Freezes a group of plain data that would take long to build for each call. Returns whether it has done so. */
-function shareTable({ statements, variables }: Group, evaluation: FirstEvaluation): boolean {
-  if (statements.some(({ hasDrawnSecret }) => hasDrawnSecret)) return false;
+function shareTable({ variables }: Group, evaluation: FirstEvaluation): boolean {
   if (!variables.every((variable) => variable.declaration && !evaluation.isReassigned(variable)))
     return false;
   const values = variables.map((variable) => evaluation.values.get(variable));
@@ -91,5 +87,14 @@ function chooseLifetime({ statements, variables }: Group, { values }: FirstEvalu
     return !isData(values.get(variable)) && sources.some((source) => source !== variable);
   };
   if (!variables.some(isLibrary) && variables.every(isMadeByKept)) return 'kept';
-  return statements.some(({ hasDrawnSecret }) => hasDrawnSecret) ? 'call' : 'input';
+  // A shared value would keep the time or the seed of a probe.
+  return statements.some(({ reads }) => reads.clock ?? reads.random) ? 'call' : 'input';
+}
+
+/** A function may hold the time of a probe in its closure, where no comparison finds it. */
+function assertHidesNoTime(variable: Variable, value: unknown): void {
+  const read = variable.declaration?.reads.clock;
+  if (!read || !readContents([value]).parts.some((part) => typeof part === 'function')) return;
+  const problem = `${variable.name} reads the clock while it loads, so it cannot stay loaded`;
+  throw new TypeError(`${problem}; remove \`decoraft-keep-loaded\``, { cause: read });
 }

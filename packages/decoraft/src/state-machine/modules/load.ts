@@ -1,8 +1,10 @@
 import { callGuard, DecoraftError } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
+import { runProbed } from '../realm/probes.js';
 import { setRealm } from '../realm/realm.js';
 import { type ModuleCode, runModule } from '../fields/source-lines.js';
 import { freezeMachineClass, isMachineClass } from './contents.js';
+import { FirstEvaluation } from './first-evaluation.js';
 import { ModuleApi } from './module-api.js';
 import { Program } from './program.js';
 
@@ -28,15 +30,37 @@ type ReleasedClass = new (...args: never[]) => StateMachine;
 /**
  * Evaluates the modules of a release, and returns its classes. The modules live for as long as any of these does.
  *
- * @throws What a module throws. DecoraftError `SchemaMismatch` for the release of a later Decoraft.
+ * @throws What a module throws. TypeError For a value that depends on the time or on random numbers.
+ *   DecoraftError `SchemaMismatch` for the release of a later Decoraft.
  */
-export function loadProgram(released: ReleasedProgram, program = new Program()): readonly ReleasedClass[] {
-  const { classes, externals, modules, version } = released;
+export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[] {
+  return openProgram(released).classes;
+}
+
+/** Like {@link loadProgram}, and also returns the modules. */
+export function openProgram(released: ReleasedProgram) {
+  const { version } = released;
   if (version !== VERSION)
     throw new DecoraftError(
       'SchemaMismatch',
       `a release needs version ${version} of its globals, but this Decoraft has ${VERSION}; upgrade Decoraft`,
     );
+  const { program } = runProbed({
+    where: 'the top level of a module',
+    isRare: true,
+    run: (probe) => evaluate(released, new FirstEvaluation(probe)),
+    areEqual(first, other, varied) {
+      first.evaluation.assertAlike(other.evaluation, varied);
+      return true;
+    },
+  });
+  const classes = released.classes.map(([module, name]) => program.getVariable(module, name).value as ReleasedClass);
+  return { classes, program };
+}
+
+function evaluate(released: ReleasedProgram, evaluation: FirstEvaluation) {
+  const { externals, modules } = released;
+  const program = new Program(evaluation);
   const shared = {
     ...program.globals.variables,
     ...createModuleValues(released, program),
@@ -60,7 +84,7 @@ export function loadProgram(released: ReleasedProgram, program = new Program()):
     }
   };
   program.evaluate(statements, adoptClasses);
-  return classes.map(([module, name]) => program.getVariable(module, name).value as ReleasedClass);
+  return { evaluation, program };
 }
 
 /** Returns the values that a module has without an import. */

@@ -19,9 +19,10 @@
  */
 import { withoutTimeLimit } from '../../base/index.js';
 import { createGlobals, type GlobalProperty } from '../realm/globals.js';
+import { Probe } from '../realm/probes.js';
 import { findScopeSlot, onFault, type Realm, runInContext } from '../realm/realm.js';
 import type { ScopeSlot } from '../realm/sources.js';
-import { createLoadingSources, FirstEvaluation } from './first-evaluation.js';
+import { createLoadingSources, type FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
 import { Scope } from './scope.js';
 import { type Lifetime, type Statement, Variable } from './variables.js';
@@ -43,7 +44,7 @@ export class Program implements Realm {
     write: (property, value) => (this.#findGlobal(property, true)!.value = value),
   });
   /** Set until all statements have run once. */
-  firstEvaluation: FirstEvaluation | undefined = new FirstEvaluation();
+  firstEvaluation: FirstEvaluation | undefined;
   /** Receives each use of a variable outside of any call. */
   onUseOutside: (() => void) | undefined;
   /** All that the first evaluation has created. */
@@ -57,6 +58,10 @@ export class Program implements Realm {
   readonly #earlyReaders = new Map<GlobalProperty, Set<Statement>>();
   /** The values that calls borrow. */
   #lasting: Scope | undefined;
+
+  constructor(firstEvaluation: FirstEvaluation) {
+    this.firstEvaluation = firstEvaluation;
+  }
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */
   getVariable(module: string, name: string): Variable {
@@ -86,7 +91,7 @@ export class Program implements Realm {
   /** Runs all statements that any call could run, also after a fault. */
   computeAll(): void {
     this.dropLasting();
-    runInContext(new CallContext(this, createLoadingSources(), 'a module'), () => {
+    runInContext(new CallContext(this, createLoadingSources(new Probe()), 'a module'), () => {
       for (const variable of this.variables) if (variable.isReadByCalls) void variable.value;
     });
   }
@@ -130,7 +135,7 @@ export class Program implements Realm {
     onFault(this.dropLasting);
     if (scope.has(variable)) return scope.read(variable);
     // Only some replicas need this work, so it must not use the random numbers or the time of the call.
-    const context = new CallContext(this, createLoadingSources(), 'a module');
+    const context = new CallContext(this, createLoadingSources(new Probe()), 'a module');
     context.slot = { scope };
     return withoutTimeLimit(() => runInContext(context, () => scope.read(variable)));
   };

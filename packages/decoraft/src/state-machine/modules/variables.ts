@@ -1,4 +1,5 @@
 /** The top level of a release's modules: its variables, and the statements that give them their values. */
+import type { ProbedInput } from '../realm/probes.js';
 
 /** The facts about a statement that only its source shows. Released code names them, so they are a format. */
 export type StatementKind =
@@ -34,7 +35,8 @@ export class Statement {
   readonly assigned = new Set<Variable>();
   /** Whether it has run a statement such as `dayjs.extend(utc)`, perhaps within a function. */
   hasEffects: boolean;
-  hasDrawnSecret = false;
+  /** Has the stack of its first read of the clock, and of its first random number. */
+  readonly reads: Partial<Record<ProbedInput, Error>> = {};
   declaresMachine = false;
   /** Set for a member: the statement within which it has run. */
   owner: Statement | undefined;

@@ -8,7 +8,7 @@
  * blocks. That does no harm, because the end of the outermost call restores everything: see `runInContext`.
  */
 import type { ForbiddenScope, Principal } from '../../base/index.js';
-import { createFixedSources, PROCESS_SOURCES, type ScopeSlot, type Sources } from './sources.js';
+import { createGetterSources, PROCESS_SOURCES, type ScopeSlot, type Sources } from './sources.js';
 
 export interface QueryCaller {
   readonly principal: Principal | undefined;
@@ -51,7 +51,7 @@ export class CallContext implements ForbiddenScope {
 
   /** Leaves only the realm and the time to the code that follows the method of a command. */
   endMethod(timeMs: number): void {
-    this.sources = createFixedSources(timeMs);
+    this.sources = createGetterSources(timeMs);
     this.command = undefined;
     this.tables = undefined;
   }

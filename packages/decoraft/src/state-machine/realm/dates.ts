@@ -15,6 +15,7 @@ export function createDateConstructor(): DateConstructor {
   function RealmDate(...args: unknown[]): Date | string {
     if (!new.target) return toText(new NativeDate(now()));
     const timeMs = toTime(args);
+    getSources().noteDate?.(new NativeDate(timeMs).getTime());
     return new.target === RealmDate
       ? new NativeDate(timeMs)
       : Reflect.construct(NativeDate, [timeMs], new.target);

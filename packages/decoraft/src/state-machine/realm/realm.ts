@@ -5,7 +5,8 @@
  * mechanisms provide that:
  *
  * - The code of a release has its own `Date`, `Math`, `globalThis` and so on, as variables: see `globals.ts`.
- *   They read the time and the random numbers of the running call, from `sources.ts`.
+ *   They read the time and the random numbers of the running call, from `sources.ts`. Code without those
+ *   gets `probes.ts`.
  * - Methods such as `getHours` and `localeCompare` belong to prototypes, which the whole process shares.
  *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts` and `locale.ts`. Calls are
  *   synchronous, so the rest of the program always finds its own methods.
@@ -19,7 +20,8 @@
 import { callGuard, exchangeForbiddenScope, findLackingResource } from '../../base/index.js';
 import type { Globals } from './globals.js';
 import { installMethods, restoreMethods } from './prototypes.js';
-import { createFixedSources, type ScopeSlot, type Sources } from './sources.js';
+import { Probe, runProbed } from './probes.js';
+import type { ScopeSlot, Sources } from './sources.js';
 import { CallContext, getContext, setContext } from './context.js';
 
 export interface Realm {
@@ -111,18 +113,33 @@ function notifyOfFault(error: unknown): void {
   if (!findCurrentRealm()) faultHandlers.clear();
 }
 
-/** Runs code that replicas run at different moments, such as a constructor or an index. Its time is 0. */
+/** Runs code with the first probe. Only for code that {@link runProbed} has accepted, or whose result is not stored. */
 export function runPure<Result>(
   realm: Realm | undefined,
   code: () => Result,
   where = 'a constructor',
 ): Result {
-  return runInContext(new CallContext(realm, createFixedSources(0), where), code);
+  return runInContext(new CallContext(realm, new Probe(), where), code);
 }
 
-/** Calls the constructor of a machine without arguments. */
+/** The classes whose constructor, without arguments, depends neither on the time nor on random numbers. */
+const probedClasses = new WeakSet<Function>();
+
+/** Calls the constructor of a machine without arguments. Throws like {@link runConstructor}. */
 export function instantiate<Instance>(type: new () => Instance): Instance {
-  return runPure(findRealm(type), () => new type());
+  if (probedClasses.has(type)) return runPure(findRealm(type), () => new type());
+  const instance = runConstructor(type, () => new type());
+  probedClasses.add(type);
+  return instance;
+}
+
+/** @throws TypeError If the fields depend on the time or on random numbers. */
+export function runConstructor<Instance>(type: Function, construct: () => Instance): Instance {
+  return runProbed({
+    where: `the constructor of ${type.name}`,
+    isRare: true,
+    run: (sources) => runInContext(new CallContext(findRealm(type), sources, 'a constructor'), construct),
+  });
 }
 
 function switchTo(context: CallContext): void {

@@ -14,6 +14,8 @@ export interface Sources {
   /** Whether the code has taken a random value from a seed. */
   readonly hasDrawn?: boolean;
   readonly lender?: SlotLender | undefined;
+  /** Receives the time of each new date. */
+  noteDate?(timeMs: number): void;
 }
 
 /** The place for the top-level values of one call, or of all calls of a run. */
@@ -64,7 +66,6 @@ const KEY_BYTES = 32;
 const BLOCK_BYTES = 64;
 /** The block of a seed's key stream that has the two keys. `context.random()` starts at block 0. */
 const KEYS_BLOCK = 2 ** 31;
-const ZERO_KEY = new Uint8Array(KEY_BYTES);
 
 /** For code whose output enters the log, and which no replica repeats: input schemas. */
 export const PROCESS_SOURCES: Required<Pick<Sources, 'fillSecret' | 'now' | 'random'>> = {
@@ -76,10 +77,13 @@ export const PROCESS_SOURCES: Required<Pick<Sources, 'fillSecret' | 'now' | 'ran
   },
 };
 
-/** For code that must give the same result on all replicas, and has no seed. `Math.random` starts again. */
-export function createFixedSources(timeMs: number, entities?: EntityCaller): Sources {
-  let numbers: KeyStream | undefined;
-  return { now: () => timeMs, random: () => (numbers ??= new KeyStream(ZERO_KEY)).nextNumber(), entities };
+/** For the getters of errors and stored objects, which run after a command. Replicas differ in how often they do. */
+export function createGetterSources(timeMs: number): Sources {
+  return { now: () => timeMs, random: refuseRandom };
+}
+
+function refuseRandom(): never {
+  throw new TypeError('a getter that runs after its command has no random numbers; draw them in the command');
 }
 
 /** For a query, which only one node runs. */
@@ -140,7 +144,7 @@ export class SeededSources implements Sources {
 }
 
 /** The output of ChaCha20, with a new nonce for each request. */
-class KeyStream {
+export class KeyStream {
   readonly #key: Uint8Array;
   #requestCount = 0;
   #numbers: number[] = [];

@@ -2,7 +2,7 @@
 import { rethrowFault } from '../../base/index.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
 import { findRealm, runInContext } from '../realm/realm.js';
-import { createFixedSources } from '../realm/sources.js';
+import { createGetterSources } from '../realm/sources.js';
 import { isHook } from '../replica/common/delivery.js';
 import type { NewEvent } from '../replica/events/event-sink.js';
 import { assertCommandFits } from '../replica/execution/pieces.js';
@@ -68,7 +68,7 @@ function prepareFields({ changes: { totals }, fields, invocation, meter, tables 
 /** Storing an object runs its getters. */
 function prepareInOwnRealm(change: InstanceChange): void {
   const { invocation, machine, position } = change;
-  const sources = createFixedSources(position.time);
+  const sources = createGetterSources(position.time);
   const context = createFieldsContext(findRealm(machine.instance), sources, invocation.method.where);
   runInContext(context, () => prepareFields(change));
 }

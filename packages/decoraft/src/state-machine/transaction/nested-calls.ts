@@ -31,14 +31,9 @@ import {
   toListedItem,
 } from '../../protocol/index.js';
 import type { StateMachine } from '../api/machine.js';
+import { runProbed } from '../realm/probes.js';
 import { findRealm, runInContext } from '../realm/realm.js';
-import {
-  createFixedSources,
-  createQuerySources,
-  type EntityCaller,
-  type RefTarget,
-  type Sources,
-} from '../realm/sources.js';
+import { createQuerySources, type EntityCaller, type RefTarget, type Sources } from '../realm/sources.js';
 import { ABORTED } from '../fields/undo-log.js';
 import { detachError } from '../replica/common/entry-result.js';
 import type { LiveRun, PartRunner } from '../replica/live/live-run.js';
@@ -169,7 +164,23 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     decide: (instance: StateMachine) => Result,
     partition?: string,
   ): Result {
-    const sources = this.#createSources(createFixedSources);
+    // A rule has the time of its call, but no random numbers.
+    return runProbed({
+      where: 'an access rule',
+      run: (probe) => {
+        const random = (): number => probe.random();
+        const sources = this.#createSources((timeMs, entities) => ({ now: () => timeMs, random, entities }));
+        return this.#runRuleOnce(machine, decide, partition, sources);
+      },
+    });
+  }
+
+  #runRuleOnce<Result>(
+    machine: RegisteredMachine,
+    decide: (instance: StateMachine) => Result,
+    partition: string | undefined,
+    sources: Sources,
+  ): Result {
     const earlierFailure = this.#failure;
     const read = (): Result => this.#read(machine, 'access', decide);
     const context = this.#createContext(machine, sources, 'access');

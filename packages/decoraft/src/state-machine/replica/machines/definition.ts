@@ -20,7 +20,7 @@ import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../fields/decoder.js';
 import { assertCopiesAlike } from '../../fields/initial-state.js';
 import { encodeState } from '../../fields/encoder.js';
-import { findRealm, runPure } from '../../realm/realm.js';
+import { instantiate, runConstructor } from '../../realm/realm.js';
 import { findReachable } from '../../fields/object-graph.js';
 import type { Application } from './application.js';
 
@@ -154,11 +154,11 @@ export function constructAsRecorded(
   recorded: Arguments['encoded'],
   current: StateMachine,
 ): StateMachine {
-  const { values } = getArguments(current);
-  return construct(
-    type,
-    recorded.map((text, at) => (text === null ? values[at] : decodeState(keyToBytes(text)))),
-  );
+  return construct(type, decodeArguments({ values: getArguments(current).values, encoded: recorded }));
+}
+
+function decodeArguments({ encoded, values }: Arguments): readonly unknown[] {
+  return encoded.map((text, at) => (text === null ? values[at] : decodeState(keyToBytes(text))));
 }
 
 /** Creates an instance with the release and the arguments of another, and with the initial state. */
@@ -169,7 +169,12 @@ export function constructLike(instance: StateMachine): StateMachine {
 function construct(type: MachineClass, values: readonly unknown[], subclass: Function = type): StateMachine {
   // First, because the constructor may change them.
   const encoded = values.map((value, at) => encodeArgument(value, `argument ${at + 1} of ${type.name}`));
-  const instance = runPure(findRealm(type), () => Reflect.construct(type, values, subclass) as StateMachine);
+  // The constructor may change its arguments, and then run again.
+  const unused = [values];
+  const create = (): StateMachine =>
+    Reflect.construct(type, unused.pop() ?? decodeArguments({ values, encoded }), subclass);
+  const isPlain = values.length === 0 && subclass === type;
+  const instance = isPlain ? instantiate(type as new () => StateMachine) : runConstructor(type, create);
   argumentsByInstance.set(instance, { values, encoded });
   return instance;
 }

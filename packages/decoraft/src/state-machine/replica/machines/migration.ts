@@ -13,7 +13,10 @@ import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
 import { reportBug } from '../../fields/bugs.js';
-import { findRealm, runPure } from '../../realm/realm.js';
+import { CallContext } from '../../realm/context.js';
+import { runProbed } from '../../realm/probes.js';
+import { findRealm, runInContext } from '../../realm/realm.js';
+import type { Sources } from '../../realm/sources.js';
 
 /** The encoded state of a machine or entity. */
 export interface StoredFields {
@@ -52,17 +55,39 @@ export function migrateState(
   return state;
 }
 
+interface Migrated {
+  readonly state: Fields;
+  readonly rows: NewRows;
+}
+
 /** Returns the result of the steps, and changes no instance. Throws like {@link migrateState}. */
 export function migrateFields(
   stored: StoredFields,
   steps: readonly MigrationStep[],
   target: Pick<RegisteredMachine, 'key' | 'name'>,
-): { readonly state: Fields; readonly rows: NewRows } {
+): Migrated {
+  return runProbed({
+    where: `${target.name}.migrate()`,
+    // A step may change the old fields, so each run starts from their bytes.
+    run: (sources) => runSteps(stored, steps, target, sources),
+    toFailure(cause) {
+      reportBug({ ...steps.at(-1)!.after, key: target.key }, 'migrate', cause);
+      return new DecoraftError('Internal', cause.message, { cause });
+    },
+  });
+}
+
+function runSteps(
+  stored: StoredFields,
+  steps: readonly MigrationStep[],
+  target: Pick<RegisteredMachine, 'key' | 'name'>,
+  sources: Sources,
+): Migrated {
   let state = decodeStored(stored.state, `machine ${target.name}`) as Fields;
   let rows: NewRows = {};
   for (const step of steps) {
     addInitialFields(state, step.before, stored.deletedFields);
-    state = runStep(state, step, target.key);
+    state = runStep(state, step, target.key, sources);
     convertRows((rows = carryFields(rows, step)), step);
     Object.assign(rows, takeRows(state, step));
   }
@@ -115,7 +140,7 @@ function takeRows(state: Fields, step: MigrationStep): NewRows {
 const describeStep = ({ after, before }: MigrationStep): string =>
   `${after.name}.migrate() from version ${before.version}`;
 
-function runStep(old: Fields, step: MigrationStep, key: string | undefined): Fields {
+function runStep(old: Fields, step: MigrationStep, key: string | undefined, sources: Sources): Fields {
   const { before, converter } = step;
   if (!converter?.instance.migrate) return carryFields(old, step);
   const where = describeStep(step);
@@ -125,7 +150,12 @@ function runStep(old: Fields, step: MigrationStep, key: string | undefined): Fie
         throw new DecoraftError('InvalidArgument', `old.${name} is a table; convert it with migrateRows`);
       },
     });
-  const result = callMigrate(converter, old, key, where);
+  const result = callMigrate(
+    converter,
+    old,
+    key,
+    new CallContext(findRealm(converter.instance), sources, where),
+  );
   return copyState(mergeResult(old, result, step, where), where) as Fields;
 }
 
@@ -133,14 +163,15 @@ function callMigrate(
   { instance, name, onBug }: RegisteredMachine,
   old: unknown,
   key: string | undefined,
-  where: string,
+  context: CallContext,
 ): unknown {
+  const { where } = context;
   let result: unknown;
   try {
     // An instance of its own, because the registered one may hold a state on some replicas.
     const self = constructLike(instance);
     if (key !== undefined) setKey(self, key);
-    result = runPure(findRealm(self), () => runUserCode(() => self.migrate!(old)), where);
+    result = runInContext(context, () => runUserCode(() => self.migrate!(old)));
   } catch (cause) {
     reportBug({ name, key, onBug }, 'migrate', cause);
     throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });

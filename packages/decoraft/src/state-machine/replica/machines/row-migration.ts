@@ -6,6 +6,8 @@ import type { StateMachine } from '../../api/machine.js';
 import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../fields/table-fields.js';
 import type { RegisteredMachine } from './registration.js';
 import { reportBug } from '../../fields/bugs.js';
+import { isImmutable, isReference } from '../../fields/object-graph.js';
+import { runProbed } from '../../realm/probes.js';
 import { findRealm } from '../../realm/realm.js';
 
 /** A migration with its classes. */
@@ -44,12 +46,23 @@ function findConversion(
   if (!converts && !retyped.has(name)) return undefined;
   const where = `migrateRows from version ${before.version}`;
   const realm = type && findRealm(type);
+  const convert = (old: unknown, key: unknown): unknown => {
+    // The function may change a date or a Map in its argument, and then run again.
+    const isShared = !isReference(old) || isImmutable(old);
+    return runProbed({
+      where,
+      run(sources) {
+        const given = isShared ? old : copyFrozen(old, where);
+        return copyFrozen(
+          callPure(realm, sources, where, () => findConverter()!(given, key)),
+          where,
+        );
+      },
+    });
+  };
   return (old, key) => {
     try {
-      const value = copyFrozen(
-        converts ? callPure(realm, where, () => findConverter()!(old, key)) : old,
-        where,
-      );
+      const value = converts ? convert(old, key) : copyFrozen(old, where);
       checkRows(after, name, new Map([[key, value]]), where);
       return value;
     } catch (cause) {

@@ -15,7 +15,7 @@ import { WriteRefused } from '../../fields/read-only/read-only-run.js';
 import { type Entries, NO_ENTRIES, type StoredEntry } from '../../replica/common/stored-entries.js';
 import { reportBug } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
-import { createFixedSources } from '../../realm/sources.js';
+import { runProbed } from '../../realm/probes.js';
 import { createFieldsContext } from '../../fields/structured-clone.js';
 import { FAILED, type Index } from './index-rows.js';
 
@@ -55,8 +55,14 @@ export function runIndexMethods(
     return entries;
   };
   try {
-    const context = createFieldsContext(findRealm(entity.instance), createFixedSources(0), where);
-    return runInContext(context, () => readInstance(entity, where, undefined, read));
+    const realm = findRealm(entity.instance);
+    return runProbed({
+      where: 'an index',
+      run: (sources) =>
+        runInContext(createFieldsContext(realm, sources, where), () =>
+          readInstance(entity, where, undefined, read),
+        ),
+    });
   } catch (cause) {
     rethrowFault();
     // Some writes only show at the end of a run. So each index runs again alone, which finds those that fail.
