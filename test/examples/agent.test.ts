@@ -16,7 +16,7 @@ import { VirtualCluster } from '../support/virtual-cluster.js';
 const EXAMPLE = fileURLToPath(new URL('../../examples/agent/', import.meta.url));
 const HOUR_MS = 3_600_000;
 const DENIED = 'PermissionDenied';
-/** A development node reads 1,000 tickets for minutes on a busy computer. */
+/** A node reads 1,000 tickets for minutes on a busy computer. */
 const SLOW_POLL = { interval: 1_000, timeout: 800_000 };
 
 it('the agent has at most 150 lines', () => {

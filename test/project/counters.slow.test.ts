@@ -120,8 +120,8 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-function open(type: keyof typeof program & ('Board' | 'Order'), name: string): Keyed {
-  return testMachine(entities(program[type]), { name }) as unknown as Keyed;
+function open(type: 'Board' | 'Order', name: string): Keyed {
+  return testMachine(entities(program[type]), { name });
 }
 
 /** Returns a log with one replica as in production, and one as in development. */

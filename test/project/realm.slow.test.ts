@@ -20,8 +20,9 @@ export const local = (date) => JSON.stringify([
   [date, 1234.5, 1234n].toLocaleString(), date.toLocaleTimeString('de', { timeZone: 'Asia/Tokyo' }), date.toLocaleDateString('xx'),
   'I'.toLocaleLowerCase(), 'ı'.localeCompare('i'), 'ä'.localeCompare('z', 'sv'), Intl.DateTimeFormat().resolvedOptions(), new Intl.NumberFormat([]).format(0.5),
 ]);
-export const hour = () => new Date(0).getHours() + '@' + Date.now();
-export const atLoad = hour();
+export const zone = () => String(new Date(0).getHours());
+export const hour = () => zone() + '@' + Date.now();
+export const atLoad = zone();
 export const clocks = () => [Date.now(), +new Date(), Date.parse(Date()), performance.now(), hooks.performance.now(), process.hrtime()[0] * 1000,
   Date.parse(new Intl.DateTimeFormat().format()), Function('return Date.now()')(),
   ...[globalThis, global, self, Function('return this')()].map((root) => root.Date.now())];
@@ -38,16 +39,16 @@ exports.pooled = () => {
   if (pool.offset === 800) { require('crypto').randomFillSync(pool.bytes); pool.offset = 0; }
   return pool.bytes.toString('hex', pool.offset, pool.offset += 8);
 };`,
-  'library.d.ts': `export const atLoad: string, hour: () => string, id: () => string, settings: () => string;
+  'library.d.ts': `export const atLoad: string, hour: () => string, zone: () => string, id: () => string, settings: () => string;
 export const local: (date: Date) => string, clocks: () => number[], draw: () => string[];`,
   'room.machine.ts': `import { cmd, index, qry, StateMachine, table } from 'decoraft';
-import { atLoad, clocks, draw, hour, id, local, settings } from './library.js';
+import { atLoad, clocks, draw, hour, id, local, settings, zone } from './library.js';
 export class Room extends StateMachine {
   static override readonly access = () => hour() === '0@${TIME_MS}';
-  private created = hour();
+  private created = zone();
   private stamp = { hour: '' };
   private day = new Date(0);
-  private readonly rows = table<string, Date, 'hour'>({ indexes: { hour: (_: Date, key: string) => (key === 'id' ? id() : hour()) } });
+  private readonly rows = table<string, Date, 'hour'>({ indexes: { hour: (_: Date, key: string) => (key === 'id' ? id() : zone()) } });
   @cmd book(key: string, day: Date): string { this.day = day; this.stamp = { get hour() { return hour(); } }; this.rows.set(key, day); return local(day); }
   @cmd stored(): string[] { return [local(this.day), local(this.rows.get('a')!)]; }
   @qry show(): string { return local(this.day); }
@@ -56,7 +57,7 @@ export class Room extends StateMachine {
   @qry peek(): string { id(); return hour() + settings(); }
   @qry stamped(): string { return this.stamp.hour; }
   @qry pure(): string[] { return [atLoad, this.created, ...this.rows.index('hour').range({ limit: 1 }).map(({ indexKey }) => String(indexKey))]; }
-  @index byHour() { return { key: hour() }; }
+  @index byHour() { return { key: zone() }; }
 }`,
   'trip.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft';
 import { draw, hour } from './library.js';
@@ -147,8 +148,8 @@ it('queries and access rules see the log time, and no setting of the program', (
   expect(abroad.peek).toBe(`0@${TIME_MS}`);
 });
 
-it('modules, constructors and indexes have the time 0, and no secret random values', () => {
-  expect(abroad.pure).toEqual(['0@0', '0@0', '0@0', '0@0']);
+it('modules, constructors and indexes have UTC, and no secret random values', () => {
+  expect(abroad.pure).toEqual(['0', '0', '0', '0']);
   expect(abroad.refusal).toContain('create the value in a command');
 });
 
@@ -157,7 +158,7 @@ it('the program keeps its own time zone and locale', () => {
   expect(abroad.after).toMatch(/GMT-0330.*,0,5,true/);
 });
 
-it('a migration in a node has UTC and the time 0', { tags: 'long' }, async () => {
+it('a migration in a node has UTC', { tags: 'long' }, async () => {
   const { a: address } = await freePeers(['a']);
   project.write({
     'node.js': `import { connect } from 'decoraft/client';
@@ -170,7 +171,7 @@ while (process.argv[2] === (await note.read()));
 console.log(JSON.stringify(await note.read()));
 process.exit();`,
     'note.machine.ts': `import { cmd, StateMachine } from 'decoraft';
-import { hour } from './library.js';
+import { zone } from './library.js';
 export class Note extends StateMachine {
   private text = 'first';
   @cmd read(): string { return this.text; }
@@ -181,7 +182,7 @@ export class Note extends StateMachine {
   project.replace(
     'note.machine.ts',
     '@cmd',
-    'override migrate(_: NoteState1): Partial<NoteState2> { return { text: hour() }; }\n@cmd',
+    'override migrate(_: NoteState1): Partial<NoteState2> { return { text: zone() }; }\n@cmd',
   );
   project.replace(
     'note.machine.ts',
@@ -189,5 +190,5 @@ export class Note extends StateMachine {
     "import type { NoteState1, NoteState2 } from './generated/note.state.js';\nexport",
   );
   await project.decoraft('release');
-  expect(run(['node.js', 'first'], FOREIGN)).toBe('0@0');
+  expect(run(['node.js', 'first'], FOREIGN)).toBe('0');
 });

@@ -1,5 +1,9 @@
 import type { Mutation } from '../mutation.js';
 
+const MACHINE = 'packages/decoraft/src/state-machine';
+const COUNTERS = 'test/project/counters.slow.test.ts';
+const WITHOUT_CLOCK = 'test/project/without-clock.slow.test.ts';
+
 /** Determinism of replicas: C46 to C50. */
 export const DETERMINISM: readonly Mutation[] = [
   {
@@ -27,6 +31,34 @@ export const DETERMINISM: readonly Mutation[] = [
     file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
     find: 'return { index, ordinal, term, time, session,',
     replace: 'return { index, ordinal, term, time: time && Date.now(), session,',
+  },
+  {
+    name: 'counters: the second run gets fresh modules',
+    test: COUNTERS,
+    file: `${MACHINE}/features/checks/counters.ts`,
+    find: 'unused[0]?.realm === realm ?',
+    replace: 'unused[0]?.realm !== realm ?',
+  },
+  {
+    name: 'counters: the command commits a run that was undone',
+    test: COUNTERS,
+    file: `${MACHINE}/features/checks/counters.ts`,
+    find: 'withoutLimits(perform);',
+    replace: 'withoutLimits(() => perform(first));',
+  },
+  {
+    name: 'probes: code without a clock keeps the result of 1970',
+    test: WITHOUT_CLOCK,
+    file: `${MACHINE}/realm/probes.ts`,
+    find: '    this.hasReadClock = true;\n',
+    replace: '',
+  },
+  {
+    name: 'probes: the clock does not visit the dates of the code',
+    test: WITHOUT_CLOCK,
+    file: `${MACHINE}/realm/probes.ts`,
+    find: 'MAX_PROBED_DATES = 3',
+    replace: 'MAX_PROBED_DATES = 0',
   },
   {
     name: 'an entry is applied twice after a restart',

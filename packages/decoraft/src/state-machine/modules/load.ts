@@ -54,7 +54,9 @@ export function openProgram(released: ReleasedProgram) {
       return true;
     },
   });
-  const classes = released.classes.map(([module, name]) => program.getVariable(module, name).value as ReleasedClass);
+  const classes = released.classes.map(
+    ([module, name]) => program.getVariable(module, name).value as ReleasedClass,
+  );
   return { classes, program };
 }
 
