@@ -18,7 +18,6 @@ import {
 import { ShowClient } from '../../../examples/shop/src/generated/show.client.js';
 import { call } from '../../rigs/swarm/feature.js';
 import { Arena } from './arena.js';
-import '../../support/shop-drafts.js';
 
 const CLICKS_PER_HOUR = 4 * 3_600;
 
