@@ -3,6 +3,7 @@
  *
  * Each folder under `test/` with a `*.machine.ts` or `*.service.ts` is one application with one release. Git ignores
  * its `generated/` and `releases/`. A folder is only compiled again if its sources or the generator have changed.
+ * The file `release-2.diff` adds a second release: see `later-releases.mjs`.
  * A folder with a lock is an ordinary project instead: see `generate.mjs`.
  */
 import { fork } from 'node:child_process';
@@ -12,6 +13,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { globSync } from 'tinyglobby';
+import { createLaterFolders } from './later-releases.mjs';
 import { ROOT } from './workspace.mjs';
 
 const { dirname, join, relative } = posix;
@@ -55,7 +57,11 @@ export async function compileTests({ within = ['test'], keepsOlderReleases = fal
 
 function listFolders(within) {
   const patterns = within.map((path) => `${path}/**/${CLASSES}`);
-  const paths = globSync(patterns, { cwd: BASE, absolute: true, ignore: ['**/node_modules'] });
+  const paths = globSync(patterns, {
+    cwd: BASE,
+    absolute: true,
+    ignore: ['**/node_modules', '**/release-[0-9]'],
+  });
   const folders = [...new Set(paths.map((path) => dirname(path)))];
   return folders.filter((folder) => !existsSync(join(folder, 'decoraft.lock.json'))).toSorted();
 }
@@ -67,19 +73,42 @@ async function compileFolders(folders) {
     const stamp = { generator, sources: hashSources(folder) };
     for (const name of ['generated', 'releases'])
       rmSync(join(folder, name), { recursive: true, force: true });
-    const problems = release(folder, codegen);
-    for (const { message, position, remedy, subject } of problems) {
-      const place = position ? `${join(folder, position.file)}:${position.line}` : folder;
-      console.error(`${place}: ${subject} ${message}\n  ${remedy}`);
-    }
-    if (problems.length > 0) process.exitCode = 1;
-    else writeFileSync(getStampPath(folder), JSON.stringify(stamp));
+    if (releaseAll(folder, codegen)) writeFileSync(getStampPath(folder), JSON.stringify(stamp));
+    else process.exitCode = 1;
   }
 }
 
+/** Makes the first release of a folder, and then its later ones. Returns whether all have succeeded. */
+function releaseAll(first, codegen) {
+  // A node may host the classes of several folders, so their applications need different names.
+  const name = relative(BASE, first);
+  const tryRelease = (build) => report(build.folder, release({ ...build, name }, codegen));
+  if (!tryRelease({ folder: first })) return false;
+  for (const build of createLaterFolders(first, globSync(CLASSES, { cwd: first })))
+    if (!tryRelease(build)) return false;
+  return true;
+}
+
+/** Prints the problems, and returns whether there are none. */
+function report(folder, problems) {
+  for (const { message, position, remedy, subject } of problems) {
+    const place = position ? `${join(folder, position.file)}:${position.line}` : folder;
+    console.error(`${place}: ${subject} ${message}\n  ${remedy}`);
+  }
+  return problems.length === 0;
+}
+
 /** Takes the steps of `decoraft release`, without a lock and without git. Returns the problems of the classes. */
-function release(folder, { createGenerator, freeze, writeFiles, writeRelease }) {
-  const generator = createGenerator({ cwd: folder, patterns: [CLASSES], tsconfig: TSCONFIG });
+function release(
+  { folder, name, repairsMigration = false },
+  { createGenerator, freeze, writeFiles, writeRelease },
+) {
+  const generator = createGenerator({
+    cwd: folder,
+    patterns: [CLASSES],
+    tsconfig: TSCONFIG,
+    repairsMigration,
+  });
   const generate = () => {
     const result = generator.generate();
     if (result.problems.length === 0) writeFiles(result);
@@ -89,14 +118,13 @@ function release(folder, { createGenerator, freeze, writeFiles, writeRelease }) 
   generate();
   const { application, problems } = generate();
   if (!application || problems.length > 0) return problems;
-  // A node may host the classes of several folders, so their applications need different names.
-  writeRelease(application.folder, freeze({ ...application, name: relative(BASE, folder) }));
+  writeRelease(application.folder, freeze({ ...application, name }));
   return generate().problems;
 }
 
-/** Covers the classes of a folder, and all files that they import by relative paths. */
+/** Covers the classes and diffs of a folder, and all files that they import by relative paths. */
 function hashSources(folder) {
-  const paths = new Set(globSync(CLASSES, { cwd: folder, absolute: true }).toSorted());
+  const paths = new Set(globSync([CLASSES, '*.diff'], { cwd: folder, absolute: true }).toSorted());
   for (const path of paths) {
     for (const [, specifier] of readFileSync(path, 'utf8').matchAll(/(?:from|import) '(\.[^']*)'/g)) {
       const imported = join(dirname(path), specifier.replace(/\.js$/, '.ts'));
@@ -107,7 +135,11 @@ function hashSources(folder) {
 }
 
 function hashGenerator() {
-  const patterns = ['codegen/src/**', 'packages/decoraft/src/protocol/**', 'scripts/compile-tests.mjs'];
+  const patterns = [
+    'codegen/src/**',
+    'packages/decoraft/src/protocol/**',
+    'scripts/{compile-tests,later-releases}.mjs',
+  ];
   return hashFiles(globSync(patterns, { cwd: BASE, absolute: true }).toSorted());
 }
 

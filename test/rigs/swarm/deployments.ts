@@ -1,5 +1,10 @@
+import type { StateMachine } from 'decoraft';
 import type { Random } from 'decoraft/internal/base';
+import { getDefinition } from 'decoraft/internal/state-machine';
 import { choose, type SimulatedNode, type Stage } from 'decoraft/internal/testing';
+
+/** Returns the application and the release of a generated class. */
+export const getCode = (type: new () => StateMachine) => getDefinition(type).table.code!;
 
 /** Restarts one of the nodes that lack the cluster's newest build, for this share of the calls. */
 export function maybeUpgradeNode(stage: Stage, random: Random, restartShare: number): void {

@@ -1,6 +1,7 @@
 import type { StateMachine } from 'decoraft';
 import { hasCode } from 'decoraft/internal/base';
 import { runDecided, Settlement } from 'decoraft/internal/host';
+import { localProject } from 'decoraft/internal/project';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
@@ -8,6 +9,7 @@ import {
   type CallSupervisor,
   CacheBudget,
   getEntityOptions,
+  getOriginal,
   Replica,
   runAlone,
 } from 'decoraft/internal/state-machine';
@@ -100,10 +102,10 @@ export class FreshReplicas {
   #start({ machines }: RaftService, snapshot: Uint8Array | undefined): Replica {
     const fresh = new Replica(
       { encode: encodeValue, decode: decodeValue },
-      { cache: new CacheBudget(this.#cacheBytes) },
+      { cache: new CacheBudget(this.#cacheBytes), project: localProject },
     );
     for (const [name, machine] of machines) {
-      const type = machine.constructor as new () => StateMachine;
+      const type = getOriginal(machine).constructor as new () => StateMachine;
       fresh.register(name, getEntityOptions(machine) ? entities(type) : new type());
     }
     if (snapshot) fresh.restore(snapshot);

@@ -5,6 +5,7 @@
  * operator (Groce et al., "Swarm testing", ISSTA 2012). Read in this order:
  *
  * - `feature.ts`, `features/`: one file for each feature, with its calls and its checks.
+ * - `machines/`: the classes with one release. Other folders have a `release-N.diff` for each later one.
  * - `draws.ts`, `conditions.ts`: the choices of a seed.
  * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
  * - `containment/`: calls that run out of time or memory on single nodes.
@@ -130,7 +131,7 @@ export class Swarm {
     let report: SimulationReport | undefined;
     let violation: SeedResult['violation'];
     try {
-      process.env = { ...env, NODE_ENV: this.#mode, DECORAFT_TEST_UNRELEASED: 'true' };
+      process.env = { ...env, NODE_ENV: this.#mode };
       report = await simulateWith(this.#options, this.#extension);
       this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)

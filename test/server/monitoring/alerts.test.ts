@@ -4,6 +4,7 @@
  */
 import { CronJobs, Queues, ReplicatedMap } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
+import type { StateMachine } from 'decoraft';
 import { NamedSubscription } from 'decoraft/client';
 import { VirtualClock } from 'decoraft/internal/base';
 import { addMonitor, RpcServer } from 'decoraft/parts';
@@ -21,7 +22,8 @@ import { failItem, runJob, SCHEDULE } from '../../dashboard/support.js';
 import { BoxClient } from '../../state-machine/messages/generated/box.client.js';
 import { Box } from '../../state-machine/messages/generated/operations.js';
 import { call } from '../../rigs/swarm/feature.js';
-import { SHELF_RELEASES } from '../../rigs/swarm/shelves.js';
+import { Shelf } from '../../rigs/swarm/shelves/generated/operations.js';
+import { Shelf as StrictShelf } from '../../rigs/swarm/shelves/release-2/generated/operations.js';
 import { blockGroup, breakCounter } from '../node/faulty-counter.js';
 import { Gateway, Script } from '../../state-machine/workflows/generated/operations.js';
 import { ScriptClient } from '../../state-machine/workflows/generated/script.client.js';
@@ -438,13 +440,13 @@ it('a named subscription that fills up fires a warning, then the alert of lost e
 });
 
 it('a duplicate that blocks a deployment fires its alert, until it is corrected', async (context) => {
-  let [type] = SHELF_RELEASES;
+  let type: new () => StateMachine = Shelf;
   const world = await startMonitored({}, { machines: () => ({ shelves: entities(type) }) });
   const { cluster } = world;
   const shelf = call(await cluster.connect(), 'shelves', 'top');
   await cluster.during(shelf.run('change', 'twin'));
   await cluster.closeNode(...IDS);
-  type = SHELF_RELEASES[1];
+  type = StrictShelf;
   for (const id of IDS) await cluster.startNode(id);
   await cluster.pass(5_000);
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDeploymentBlocked']);

@@ -1,18 +1,24 @@
 /** The live joins of the swarm, on a bare replica: after each entry, every live result must equal a plain query. */
+import type { StateMachine } from 'decoraft';
 import { type Random, seededRandom } from 'decoraft/internal/base';
+import { localProject } from 'decoraft/internal/project';
 import { machineId, type Proposal } from 'decoraft/internal/protocol';
 import { CacheBudget, planRollback, type Replica } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
+import { getCode } from '../../rigs/swarm/deployments.js';
 import { planRepair } from '../../rigs/swarm/links/linked-repairs.js';
 import { Audience, describeOutcome, listArguments } from '../../rigs/swarm/live/audience.js';
-import { Board, Card, LooseCard, NextCard } from '../../rigs/swarm/live/card.js';
+import * as first from '../../rigs/swarm/live/generated/operations.js';
+import * as second from '../../rigs/swarm/live/release-2/generated/operations.js';
 import { Scenario } from '../../rigs/swarm/live/scenario.js';
 import { interruptAt } from '../../support/interrupt.js';
 import { SEED, seeds } from '../../support/seeds.js';
 import { createErasure } from '../../rigs/swarm/features/erasures.js';
 import { createReplica, lowerLimits, SharedLog } from './support.js';
+
+type Build = Record<'Board' | 'Card' | 'LooseCard', new () => StateMachine>;
 
 const STEPS = 40;
 const VIEWER_COUNT = 12;
@@ -50,9 +56,9 @@ it('each live result equals a plain query of its user', () => {
 function* runSeed(seed: number): Generator<string> {
   const random = seededRandom(seed);
   const cache = new CacheBudget(choose(random, [0, 10_000, 40_000, 2 ** 26, 2 ** 26]));
-  const replica = createReplica(createMachines(NextCard), { cache });
-  const unwatched = createReplica(createMachines(NextCard));
-  const log = new SharedLog([replica, unwatched], undefined, createReplica(createMachines(Card)));
+  const replica = createBuild(second, { cache });
+  const unwatched = createBuild(second);
+  const log = new SharedLog([replica, unwatched], undefined, createBuild(first));
   if (random() < 0.5) lowerLimits(replica, choose(random, LIMITS));
   if (random() < 0.3) interruptQueries(replica, random);
   const machines = choose(random, [['cards'], ['cards', 'cards', 'loose', 'board']]);
@@ -73,8 +79,9 @@ function* runSeed(seed: number): Generator<string> {
   expect(replica.stateHash()).toBe(unwatched.stateHash());
 }
 
-function createMachines(card: typeof Card) {
-  return { cards: entities(card), loose: entities(LooseCard), board: new Board() };
+function createBuild({ Board, Card, LooseCard }: Build, options = {}): Replica {
+  const machines = { cards: entities(Card), loose: entities(LooseCard), board: new Board() };
+  return createReplica(machines, { ...options, project: localProject });
 }
 
 function runChange(log: SharedLog, scenario: Scenario): void {
@@ -112,18 +119,23 @@ function createRareSteps(log: SharedLog, scenario: Scenario): readonly (() => st
   function switchRelease(): string {
     const before = getRelease();
     const { definitions, step } = planRollback(replica, {
-      application: 'cards',
+      application: getCode(first.Card).application,
       to: before === 1 ? 'newest' : 1,
     })[0]!;
     if (step.from === step.to) log.append({ ...replica.upgrades.createFirstProposal(), onlyFirst: false });
     else
-      log.append({ kind: 'agree-machines', onlyFirst: false, machines: definitions, replaces: [step.from] });
+      log.append({
+        kind: 'agree-machines',
+        onlyFirst: false,
+        machines: definitions,
+        replaces: definitions.map(() => step.from),
+      });
     return `switched from ${before} to ${getRelease()}`;
   }
   return [
     catchUp,
     switchRelease,
     () => log.append(createErasure('cards', scenario.drawKey())).outcome.kind,
-    () => append(planRepair(replica, 'cards', NextCard, scenario.drawRepair())),
+    () => append(planRepair(replica, 'cards', second.Card, scenario.drawRepair())),
   ];
 }

@@ -1,11 +1,12 @@
 /** Cases in which a remembered part could change a live result, and which random joins rarely reach. */
-import { type AccessRule, cmd, index, qry, ref, StateMachine } from 'decoraft';
+import { type AccessRule, cmd, qry, ref, StateMachine } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { defineOperations, getSources } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
-import { Card, MEMBERS } from '../../rigs/swarm/live/card.js';
-import { defineRelease } from '../../support/releases.js';
+import { MEMBERS } from '../../rigs/swarm/live/card.machine.js';
+import { Card } from '../../rigs/swarm/live/generated/operations.js';
+import { Card as ClosedCard } from '../../rigs/swarm/live/release-3/generated/operations.js';
 import { createReplica, lowerLimits, SharedLog, view } from './support.js';
 
 type Script = (self: Probe, argument?: unknown) => unknown;
@@ -145,12 +146,6 @@ describe('access', () => {
   });
 
   it('to an index by its active rule does not replace that of the newest release', () => {
-    class ClosedCard extends Card {
-      @index({ countPrefix: 2, access: () => false }) override byTag() {
-        return super.byTag();
-      }
-    }
-    defineRelease(ClosedCard, Card, { partitioned: 'true', 'count byTag': '2' });
     const leader = createReplica({ cards: entities(Card) });
     const log = new SharedLog([createReplica({ cards: entities(ClosedCard) })], undefined, leader);
     expect(viewPage(log, 't0')).toBe('PermissionDenied');

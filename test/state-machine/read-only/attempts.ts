@@ -1,4 +1,5 @@
 /** Every kind of value, the ways to reach it, and the ways to change it. Each combination is an *attempt*. */
+// decoraft-keep-loaded: no attempt changes the package, and the swarm makes thousands of calls
 import lodash from 'lodash';
 
 interface Kind {

@@ -64,13 +64,13 @@ export class Booking extends Workflow {
     return card;
   }
 
-  protected *hold(venue: string, seat: number): Steps<number> {
+  private *hold(venue: string, seat: number): Steps<number> {
     const price = yield* this.asSystem.call(Venue, 'venues', venue).reserve(this.key, seat);
     yield* this.sleep(PAUSE_MS);
     return price;
   }
 
-  protected *settle(venue: string, seat: number, action: 'release' | 'sell'): Steps<void> {
+  private *settle(venue: string, seat: number, action: 'release' | 'sell'): Steps<void> {
     if (action === 'sell') yield* this.asSystem.call(Venue, 'venues', venue).sell(this.key, seat);
     else yield* this.asSystem.call(Venue, 'venues', venue).release(this.key, seat);
   }

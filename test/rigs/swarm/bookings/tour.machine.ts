@@ -63,7 +63,7 @@ export class Tour extends Workflow {
 
   @signal confirm(): void {}
 
-  protected printTickets(): void {
+  private printTickets(): void {
     causeBug();
   }
 

@@ -1,37 +1,11 @@
-import { type AccessRule, cmd, event, qry, StateMachine, sub } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, createViolation, type Feature } from '../feature.js';
+import { Door } from '../machines/generated/operations.js';
 
 const VISIT_MS = 1_000;
-
-/** Admits users only while it is open. Each result and event says whether it is. */
-class Door extends StateMachine {
-  static override readonly access: AccessRule<Door> = (_caller, _key, door) => door.isOpen;
-  private isOpen = true;
-
-  @sub onTurned = event<() => boolean>();
-
-  @cmd turn(): void {
-    this.onTurned().notify((this.isOpen = this.context.random() < 0.7));
-  }
-
-  @cmd knock(): boolean {
-    return this.isOpen;
-  }
-
-  @qry look(): boolean {
-    return this.isOpen;
-  }
-}
-
-defineOperations(
-  Door,
-  '\nmachine Door\ncmd knock(): boolean\nqry look(): boolean\nsub onTurned(): boolean\ncmd turn(): void\n',
-);
 
 /** A user loses and regains access, and never sees the state in between. */
 export const access: Feature = {

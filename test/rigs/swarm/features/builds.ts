@@ -1,13 +1,20 @@
+import type { StateMachine } from 'decoraft';
 import type { Cluster, IndexPage } from 'decoraft/client';
 import { isBlocked } from 'decoraft/internal/protocol';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
+import { getCode, maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, follow, listReplicas } from '../feature.js';
-import { SHELF_RELEASES, ShelfClient, type ShelfEntry } from '../shelves.js';
+import * as shelves1 from '../shelves/generated/operations.js';
+import { ShelfClient } from '../shelves/generated/shelf.client.js';
+import * as shelves2 from '../shelves/release-2/generated/operations.js';
+import * as shelves3 from '../shelves/release-3/generated/operations.js';
+import type { ShelfEntry } from '../shelves/shelf.machine.js';
 import { switchRelease } from './rollbacks.js';
 
+const SHELF_RELEASES = [shelves1.Shelf, shelves2.Shelf, shelves3.Shelf] as const;
 const MACHINE = 'bookshelves';
+const APPLICATION = getCode(shelves1.Shelf).application!;
 const ALL = { limit: 1_000 };
 const FACT = 'indexes-match-entities';
 const WAYS = ['add', 'add', 'add', 'add', 'clear', 'destroy', 'twin', 'damage'];
@@ -41,7 +48,7 @@ export const builds: Feature = {
     function publishNext({ cluster }: Stage): void {
       published += 1;
       const type = SHELF_RELEASES[published]!;
-      cluster.build = { ...cluster.build, [MACHINE]: () => entities(type) };
+      cluster.build = { ...cluster.build, [MACHINE]: () => entities<StateMachine>(type) };
     }
     return {
       machines: { [MACHINE]: () => entities(SHELF_RELEASES[0]) },
@@ -88,7 +95,7 @@ export const builds: Feature = {
         };
       },
       stepped({ isLeader, replica }) {
-        const staged = isLeader && replica.machines.staged.find(MACHINE);
+        const staged = isLeader && replica.machines.staged.find(APPLICATION);
         if (!staged) return;
         note();
         count(staged.isRollback ? 'staged-rollback' : 'staged', String(staged.timeMs));
@@ -144,5 +151,5 @@ function checkPage({ items }: Page): void {
 function listReleases(stage: Stage) {
   return listReplicas(stage)
     .flatMap(({ replica }) => replica.upgrades.listReleases())
-    .filter(({ application }) => application === MACHINE);
+    .filter(({ application }) => application === APPLICATION);
 }

@@ -1,52 +1,15 @@
-import { cmd, qry, StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { CallFaults, nameCall } from '../containment/call-faults.js';
 import { Decisions } from '../containment/decisions.js';
 import { call, check, type Feature, listReplicas } from '../feature.js';
+import { Jar } from '../machines/generated/operations.js';
+import type { Contents } from '../machines/jar.machine.js';
 
 /** The empty key is the single machine. */
 const KEYS = ['', '', 'j0', 'j1', 'j2', 'j3', 'j4', 'j5'];
-
-interface Contents {
-  readonly added: number[];
-  readonly received: number[];
-}
-
-/** Passes each number on, with a timer or a message. */
-class Jar extends StateMachine {
-  protected contents: Contents = { added: [], received: [] };
-
-  @cmd add(number: number, to: string): number {
-    if (to === '') this.schedule(20, 'receive', number);
-    else this.send(Jar, 'jars', to).receive(number);
-    return this.contents.added.push(number) - 1;
-  }
-
-  @cmd receive(number: number): void {
-    this.contents.received.push(number);
-  }
-
-  @qry count(): number {
-    return this.contents.added.length;
-  }
-
-  @qry read(): Contents {
-    return this.contents;
-  }
-}
-
-const JAR = `
-machine Jar
-cmd add(number: number, to: string): number
-cmd receive(number: number): void
-qry count(): number
-qry read(): unknown
-`;
-defineOperations(Jar, JAR);
 
 const open = (client: Cluster, key: string) => call(client, key ? 'jars' : 'jar', key || undefined);
 
@@ -58,12 +21,11 @@ export const containment: Feature = {
   name: 'containment',
   create(run) {
     const faults = new CallFaults(run);
-    const type = run.draws.sometimes('jarHooks', 0.3) ? Jar : Jar;
     const audited = new Map<string, Contents>();
     let decisions: Decisions | undefined;
     let lastNumber = 0;
     return {
-      machines: { jar: () => new type(), jars: () => entities(type) },
+      machines: { jar: () => new Jar(), jars: () => entities(Jar) },
       openSandbox: faults.openSandbox,
       use({ client, random }) {
         /** `at` is the place of the number in its jar, or -1 if the call has failed. */

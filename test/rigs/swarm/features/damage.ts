@@ -1,42 +1,17 @@
-import { cmd, qry, StateMachine, table } from 'decoraft';
 import { ANONYMOUS, hasCode } from 'decoraft/internal/base';
 import { getNodeName, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { encodeValue } from 'decoraft/internal/rpc';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { damageRows, getRawInstance, queryReplica } from '../../../support/damage.js';
 import { call, check, type Feature, listReplicas, type Run } from '../feature.js';
+import { Plaque } from '../machines/generated/operations.js';
+import { INTACT } from '../machines/plaque.machine.js';
 
-const INTACT = 'intact text';
 const DAMAGED = 'broken text';
 const PLACES = ['field', 'entity', 'row'] as const;
 const STEP_MS = 500;
-
-class Plaque extends StateMachine {
-  front = { text: '' };
-  private back = table<number, string>();
-  private copy = '';
-
-  @cmd engrave(): void {
-    this.front.text = INTACT;
-    this.back.set(1, INTACT);
-  }
-
-  /** Makes an entity store its fields again. */
-  @cmd touch(reads: boolean): void {
-    if (reads) this.copy = `${this.front.text} ${this.back.get(1)}`;
-  }
-
-  @qry read(): string {
-    return `${this.front.text} ${this.back.get(1)} ${this.copy}`;
-  }
-}
-defineOperations(
-  Plaque,
-  'machine Plaque\ncmd engrave(): void\nqry read(): string\ncmd touch(reads: boolean): void\n',
-);
 
 /** Damages one replica once. Then acts as an operator who compares the states, and decides disputes correctly. */
 class Vandal {

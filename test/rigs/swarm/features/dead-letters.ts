@@ -1,46 +1,9 @@
-import { cmd, qry, StateMachine } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+import { Till } from '../machines/generated/operations.js';
 
 const TILLS = ['t0', 't1', 't2', 't3'];
-
-/** Throws at the coins that it receives while it is closed. */
-class Till extends StateMachine {
-  private coins = 0;
-  private isClosed = true;
-
-  @cmd pay(to: string): void {
-    this.coins -= 1;
-    if (to === this.key) this.schedule(20, 'receive');
-    else this.send(Till, 'tills', to).receive();
-  }
-
-  @cmd receive(): void {
-    this.coins += 1;
-    if (this.isClosed) throw new Error('closed');
-  }
-
-  @cmd setClosed(isClosed: boolean): void {
-    this.isClosed = isClosed;
-  }
-
-  @qry count(): number {
-    return this.coins;
-  }
-}
-
-defineOperations(
-  Till,
-  `
-machine Till
-cmd pay(to: string): void
-cmd receive(): void
-cmd setClosed(isClosed: boolean): void
-qry count(): number
-`,
-);
 
 /** Messages and timers fail, and the operator retries them. Each coin is in a till or in a dead letter. */
 export const deadLetters: Feature = {

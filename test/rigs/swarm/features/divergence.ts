@@ -28,6 +28,7 @@ class Die extends StateMachine {
     return this.throws[0]?.face ?? 0;
   }
 }
+// This class runs from its source, because the generator refuses a command whose result depends on the node.
 defineOperations(Die, 'machine Die\ncmd roll(showsFace: boolean): number\nqry read(): number\n');
 
 interface FirstRun {

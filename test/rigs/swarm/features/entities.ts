@@ -1,7 +1,8 @@
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { check, type Feature } from '../feature.js';
-import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
+import { Wallet } from '../wallets/generated/operations.js';
+import { BANK, KEYS } from '../wallets/wallet.machine.js';
 
 /** The wallets that most other features use, with plain commands and reads. */
 export const wallets: Feature = {
@@ -12,7 +13,7 @@ export const wallets: Feature = {
     audit: (client) => books.audit(client),
     use(context) {
       const { client, name, random } = context;
-      const sender = books.createSender(context, note, (wallet, number) => wallet.add(name, number, []));
+      const sender = books.createSender(context, note, (wallet, number) => wallet.add(name, number, 0, []));
       const lastReads = new Map<string, number>();
       async function read(key: string, consistency: 'linearizable' | 'session'): Promise<void> {
         const visible = books.commands.filter(

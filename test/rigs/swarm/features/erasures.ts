@@ -1,43 +1,14 @@
-import { cmd, qry, StateMachine, table } from 'decoraft';
 import { type EraseProposal, machineId } from 'decoraft/internal/protocol';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, listReplicas } from '../feature.js';
+import { Dossier } from '../machines/generated/operations.js';
 
 const KEYS = ['d0', 'd1', 'd2', 'd3', 'd4', 'd5'];
 /** The first key is never erased. */
 const ERASED_KEYS = KEYS.slice(1);
 /** Outlasts every run, because the books of other features need the replies of their commands. */
 const REPLY_GRACE_MS = 365 * 86_400_000;
-
-/** Stores the index of each entry that writes to it: in a field, in a row, and later through a timer. */
-class Dossier extends StateMachine {
-  private indexes: number[] = [];
-  private rows = table<number, number>();
-  private fired: number[] = [];
-
-  @cmd write(): number {
-    const { index } = this.context;
-    this.rows.set(this.indexes.push(index), index);
-    this.schedule(200, 'fire', index);
-    return index;
-  }
-
-  @cmd fire(index: number): void {
-    this.fired.push(index);
-  }
-
-  @qry read(): readonly (readonly number[])[] {
-    const rows = this.rows.range({ limit: 999 }).map(({ value }) => value);
-    return [this.indexes, rows, this.fired];
-  }
-}
-
-defineOperations(
-  Dossier,
-  '\nmachine Dossier\ncmd write(): number\ncmd fire(index: number): void\nqry read(): unknown\n',
-);
 
 /** The operator erases entities, more often during a split. No field, row or timer from before may return. */
 export const erasures: Feature = {

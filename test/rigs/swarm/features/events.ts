@@ -3,7 +3,7 @@ import { hasCode } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { check, createViolation, type Feature } from '../feature.js';
 import { EventSequence } from '../wallets/event-sequence.js';
-import { KEYS } from '../wallets/wallet.js';
+import { KEYS } from '../wallets/wallet.machine.js';
 
 /** Subscriptions to wallets, which begin and end at any time. */
 export const events: Feature = {

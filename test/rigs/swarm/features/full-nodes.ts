@@ -1,9 +1,8 @@
-import { cmd, StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { call, createViolation, type Feature, listReplicas } from '../feature.js';
+import { Page } from '../machines/generated/operations.js';
 
 /** The other features keep up to 300 KB. That must stay far from the warning, at which the work of users waits. */
 const MAX_SNAPSHOT_BYTES = 1_000_000;
@@ -12,17 +11,6 @@ const PAGES = ['a', 'b', 'c', 'd'];
 const PAGE_BYTES = 200_000;
 /** The pages are filled for the second half of each period. */
 const PERIOD_MS = 5_000;
-
-class Page extends StateMachine {
-  text = '';
-
-  @cmd write(text: string): void {
-    this.text = text;
-    if (text === '') this.destroy();
-  }
-}
-
-defineOperations(Page, '\nmachine Page\ncmd write(text: string): void\n');
 
 async function write(client: Cluster, text: string): Promise<void> {
   await Promise.all(PAGES.map((key) => call(client, 'pages', key).run('write', text)));

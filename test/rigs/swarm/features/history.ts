@@ -1,6 +1,6 @@
 import { entities } from 'decoraft/server';
-import { Note } from '../../../server/history/notes.js';
 import { call, check, type Feature } from '../feature.js';
+import { Page } from '../machines/generated/operations.js';
 
 const MARKER = 'a deleted note';
 
@@ -16,7 +16,7 @@ export const history: Feature = {
     let count = 0;
     let purgedIndex = 0;
     return {
-      machines: { 'old-notes': () => entities(Note) },
+      machines: { 'old-notes': () => entities(Page) },
       settings: { maxHistoryMs: draws.number('maxHistoryMs', [2_000, 6_000]) },
       use: ({ client, random }) => ({
         async round() {
@@ -25,7 +25,7 @@ export const history: Feature = {
           const text = `${MARKER} ${count}.`;
           const entity = call(client, 'old-notes', `note-${count}`);
           await entity.run('write', text);
-          await entity.run('remove');
+          await entity.run('write', '');
           deleted.push(text);
         },
       }),

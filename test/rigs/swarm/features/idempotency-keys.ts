@@ -1,6 +1,6 @@
 import { choose, integerBetween, type SimulatedNode } from 'decoraft/internal/testing';
 import { check, type Feature } from '../feature.js';
-import { KEYS } from '../wallets/wallet.js';
+import { KEYS } from '../wallets/wallet.machine.js';
 
 /** Sends each command over HTTP several times, to any nodes. It runs once, and has one reply. */
 export const idempotencyKeys: Feature = {

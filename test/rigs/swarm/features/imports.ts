@@ -1,37 +1,22 @@
-import { cmd, index, qry, StateMachine, table, type TimerId } from 'decoraft';
+import type { TimerId } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
-import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
 import type { Random } from 'decoraft/internal/base';
 import type { ImportedPart, ImportResult, ImportStatus } from 'decoraft/internal/protocol';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, integerBetween } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { isDeepStrictEqual } from 'node:util';
 import { readAll } from '../../../state-machine/indexes/support.js';
 import { beginImport, importData } from '../../../support/imports.js';
-import { defineMigration, defineRelease } from '../../../support/releases.js';
+import { type Contents, ROWS } from '../catalog/crate.machine.js';
+import { CrateClient } from '../catalog/generated/crate.client.js';
+import { Crate } from '../catalog/generated/operations.js';
 import { call, check, type Feature } from '../feature.js';
 
 const MACHINE = 'crates';
-const ROWS = ['r0', 'r1', 'r2', 'r3'];
 const KEYS_PER_CLIENT = 4;
 const MAX_STEPS_PER_ROUND = 3;
 /** No run lasts until this timer is due. The reply to a repeated part shows whether it is still there. */
 const TIMER = { id: 7 as TimerId, dueMs: 8e15, command: 'write', args: ['r0', 'late'] };
-const CRATE = `
-machine Crate
-qry byLabel($range: { after?: string; through?: string; reverse?: boolean; limit: number }): unknown
-cmd write(row: string, text: string): void
-qry read(): unknown
-qry readIndex(): unknown
-`;
-
-interface Contents {
-  label: string;
-  /** The number of the user's commands. No import has this field, so none may change it. */
-  writes: number;
-  readonly rows: Record<string, string>;
-}
 
 interface Modelled {
   readonly contents: Contents;
@@ -45,48 +30,6 @@ interface Step {
   readonly rows: readonly [string, string];
   readonly text: string;
   readonly overwrites: boolean;
-}
-
-class Crate extends StateMachine {
-  private label = '';
-  private writes = 0;
-  private rows = table<string, string, 'text'>({ indexes: { text: (text) => text } });
-
-  @index byLabel(): { key: string } {
-    return { key: this.label };
-  }
-
-  @cmd write(row: string, text: string): void {
-    this.label = text;
-    this.writes += 1;
-    this.rows.set(row, text);
-  }
-
-  @qry read(): Contents {
-    const rows = ROWS.filter((row) => this.rows.has(row)).map((row) => [row, this.rows.get(row)!] as const);
-    return { label: this.label, writes: this.writes, rows: Object.fromEntries(rows) };
-  }
-
-  @qry readIndex(): unknown {
-    const indexed = this.rows.index('text').range({ limit: 99 });
-    return indexed.map(({ indexKey, key }) => `${key},${String(indexKey)}`).toSorted();
-  }
-}
-
-const FIELDS = { label: 'string', writes: 'number', rows: '{ $table: Map<string, string> }' };
-defineRelease(defineOperations(Crate, CRATE, { state: { fields: FIELDS } }));
-
-/** The feature `upgrades` deploys this version, so imports also meet crates that await their migration. */
-export class MigratedCrate extends Crate {
-  override migrate({ label }: Contents): object {
-    return { label };
-  }
-}
-defineMigration(MigratedCrate, Crate);
-
-class CrateClient extends MachineClient {
-  protected static override readonly table = CRATE;
-  static readonly indexes?: { readonly byLabel: IndexQuery<{ key: string }> };
 }
 
 /**

@@ -1,8 +1,9 @@
 import type { IndexPage } from 'decoraft/client';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { Ranked, ScoreClient } from '../../../state-machine/indexes/scores.js';
 import { listEntities, readAll } from '../../../state-machine/indexes/support.js';
+import { Score } from '../catalog/generated/operations.js';
+import { ScoreClient } from '../catalog/generated/score.client.js';
 import { check, createViolation, type Feature, follow } from '../feature.js';
 
 const ALL = { limit: 1_000 };
@@ -19,7 +20,7 @@ export const indexes: Feature = {
   create({ fail, note }) {
     let audited = '';
     return {
-      machines: { scores: () => entities(Ranked) },
+      machines: { scores: () => entities(Score) },
       use({ client, name, random }) {
         const scores = ScoreClient.entities(client, 'scores');
         const live = scores.live.ranking(ALL);

@@ -55,6 +55,7 @@ qry list(): unknown
 /** All simulated nodes share it, so a module that remembered anything would make them differ at once. */
 let released: (new () => StateMachine) | undefined;
 
+/** Only uses the module compiler, without a project, because it invents its packages. */
 function releaseKiosk(): new () => StateMachine {
   const type = releaseExport(FILES, 'src/kiosk.ts', 'Kiosk') as new () => StateMachine;
   defineOperations(type, OPERATIONS);

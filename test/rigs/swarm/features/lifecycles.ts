@@ -1,28 +1,9 @@
-import { cmd, StateMachine } from 'decoraft';
 import { isEntityMissing } from 'decoraft/internal/protocol';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Caller, check, type Feature } from '../feature.js';
-
-const DEFAULTS = { members: [] as string[] };
-const FULL = 3;
-
-/** Starts from a shallow copy of a constant, and is destroyed when it is full. */
-class Team extends StateMachine {
-  private state = { ...DEFAULTS };
-
-  @cmd visit(): number {
-    return this.state.members.length;
-  }
-
-  @cmd({ creates: true }) join(): string[] {
-    if (this.state.members.push(this.key) >= FULL) this.destroy();
-    return this.state.members;
-  }
-}
-
-defineOperations(Team, '\nmachine Team\ncmd visit(): number\ncmd join(): string[]\n');
+import { Team } from '../machines/generated/operations.js';
+import { FULL } from '../machines/team.machine.js';
 
 /** Entities are created, listed and destroyed. Each starts with a state of its own, and only `join` creates one. */
 export const lifecycles: Feature = {

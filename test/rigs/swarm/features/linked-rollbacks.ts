@@ -1,12 +1,18 @@
+import type { StateMachine } from 'decoraft';
 import { machineId, type RollbackRequest } from 'decoraft/internal/protocol';
 import { planRollback } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
+import { getCode, maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, createViolation, type Feature, follow, listReplicas, sum } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
-import { THRIFT_RELEASES, SAVERS } from '../links/saver.js';
+import * as thrift1 from '../thrift/generated/operations.js';
+import * as thrift2 from '../thrift/release-2/generated/operations.js';
+import * as thrift3 from '../thrift/release-3/generated/operations.js';
+import * as thrift4 from '../thrift/release-4/generated/operations.js';
+import { SAVERS } from '../thrift/saver.machine.js';
 
+const BUILDS = [thrift1, thrift2, thrift3, thrift4];
 const MACHINES = ['savers', 'vaults', 'branch'];
 const TARGETS = [{}, { to: 1 }, { to: 'newest' }] as const;
 
@@ -84,10 +90,10 @@ export const linkedRollbacks: Feature = {
             replica.upgrades.listReleases().some(({ failure }) => failure?.machine === 'branch'),
           );
         if (hasFailed) count('failed-migration', 'branch');
-        const mayContinue = published < THRIFT_RELEASES.length && (hasSwitched || hasFailed);
+        const mayContinue = published < BUILDS.length && (hasSwitched || hasFailed);
         if (published === 1 || (mayContinue && draw() < 0.3)) publishNext(stage);
         maybeUpgradeNode(stage, draw, 0.5);
-        rollBack(stage, { application: 'thrift', ...choose(draw, TARGETS) });
+        rollBack(stage, { application: getCode(thrift1.Saver).application, ...choose(draw, TARGETS) });
       },
       finish: upgradeAllNodes,
       async audit(client) {
@@ -99,8 +105,12 @@ export const linkedRollbacks: Feature = {
 };
 
 function createBuild(release: number) {
-  const { branch, saver, vault } = THRIFT_RELEASES[release - 1]!;
-  return { savers: () => entities(saver), vaults: () => entities(vault), branch: () => new branch() };
+  const { Branch, Saver, Vault } = BUILDS[release - 1]!;
+  return {
+    savers: () => entities<StateMachine>(Saver),
+    vaults: () => entities<StateMachine>(Vault),
+    branch: () => new Branch(),
+  };
 }
 
 /** Returns the releases of the machines, for each replica that runs them. */

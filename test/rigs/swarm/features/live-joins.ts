@@ -20,7 +20,8 @@ import {
 } from '../feature.js';
 import { createRepairStep } from '../links/linked-repairs.js';
 import { Audience, checkFresh, describeOutcome, listArguments } from '../live/audience.js';
-import { Card, NextCard } from '../live/card.js';
+import { Card } from '../live/generated/operations.js';
+import { Card as NextCard } from '../live/release-2/generated/operations.js';
 import { BACKEND, type CardCall, Scenario, VIEWERS } from '../live/scenario.js';
 import { switchRelease } from './rollbacks.js';
 

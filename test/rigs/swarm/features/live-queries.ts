@@ -1,7 +1,7 @@
 import type { LiveQuery } from 'decoraft/client';
 import { choose } from 'decoraft/internal/testing';
 import { check, createViolation, type Feature, follow } from '../feature.js';
-import { KEYS } from '../wallets/wallet.js';
+import { KEYS } from '../wallets/wallet.machine.js';
 
 /** Live queries never go back, and reach the final state. */
 export const liveQueries: Feature = {

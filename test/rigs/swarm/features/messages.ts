@@ -2,7 +2,7 @@ import type { Random } from 'decoraft/internal/base';
 import { choose, type WorkloadContext } from 'decoraft/internal/testing';
 import { check, type Feature } from '../feature.js';
 import type { Books } from '../wallets/books.js';
-import { BANK, KEYS } from '../wallets/wallet.js';
+import { BANK, KEYS } from '../wallets/wallet.machine.js';
 
 /** Few, so that messages of one pair are in flight together. */
 const PAYEES = [BANK, ...KEYS.slice(0, 4)];
@@ -28,7 +28,7 @@ export const messages: Feature = {
     return {
       use(context) {
         const sender = books.createSender(context, note, (wallet, number) =>
-          wallet.add(context.name, number, drawRoute(context.random, longShare)),
+          wallet.add(context.name, number, 0, drawRoute(context.random, longShare)),
         );
         if (waitShare === 0) return sender;
         return {

@@ -2,7 +2,8 @@ import { type Cluster, NamedSubscription } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import type { Feature } from '../feature.js';
 import { EventSequence } from '../wallets/event-sequence.js';
-import { KEYS, WalletClient } from '../wallets/wallet.js';
+import { WalletClient } from '../wallets/generated/wallet.client.js';
+import { KEYS } from '../wallets/wallet.machine.js';
 
 const subscribe = (client: Cluster, name: string) =>
   new NamedSubscription(WalletClient.entities(client, 'wallets'), {

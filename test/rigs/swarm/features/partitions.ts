@@ -2,7 +2,8 @@ import { hasCode } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, follow, sum } from '../feature.js';
-import { Drawer, type DrawerView } from '../links/drawer.js';
+import type { DrawerView } from '../machines/drawer.machine.js';
+import { Drawer } from '../machines/generated/operations.js';
 
 const TENANTS = ['t0', 't1', 't2', 't3', 't4'];
 const LABELS = ['a', 'b', 'c', 'd', 'e', 'f'];

@@ -1,10 +1,8 @@
-import type { TimerId } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { type Contents, Hoard, OPERATIONS } from '../../../rpc/security/hoard.js';
 import { call, check, type Feature, isAboveLimit, listReplicas, sum } from '../feature.js';
+import { Hoard } from '../machines/generated/operations.js';
 
 const USERS = ['ada', 'eve'];
 const QUOTAS = { entities: 7, timers: 4, messages: 60, workMs: 20 };
@@ -17,27 +15,12 @@ const LIFE_MS = 1_000;
 
 const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
 
-/** Some messages of the ring schedule timers, and so wait for the quota of their user. */
-class SharedHoard extends Hoard {
-  private timerIds: TimerId[] = [];
-
-  override receive(number: number): void {
-    super.receive(number);
-    if (number % 8 !== 0) return;
-    // With more timers, a message could exceed even the highest debt, and fail.
-    for (const id of this.timerIds) this.cancel(id);
-    this.timerIds = [this.schedule(300, 'clear'), this.schedule(300, 'clear')];
-  }
-}
-
-defineOperations(SharedHoard, `\nmachine SharedHoard${OPERATIONS}`);
-
 /** Two users share entities, reach their quotas and wait for turns and for room. Nothing is lost, or stays counted. */
 export const quotas: Feature = {
   name: 'quotas',
   needs: ['entities'],
   create: ({ note }) => ({
-    machines: { hoards: () => entities(SharedHoard) },
+    machines: { hoards: () => entities(Hoard) },
     security: { principals: [{ id: 'backend', roles: ['decoraft:admin'] }], access: { quotas: QUOTAS } },
     use({ random, sleep, spawn }) {
       async function work(client: Cluster, shelf: string): Promise<void> {
@@ -70,7 +53,7 @@ export const quotas: Feature = {
       if (listReplicas(stage).some(({ replica }) => replica.quotas.active.size > 0)) note();
     },
     async audit(client, stage) {
-      const read = (key: string) => call(client, 'hoards', key).read<Contents>('read');
+      const read = (key: string) => call(client, 'hoards', key).read<ReturnType<Hoard['read']>>('read');
       let existing = 0;
       for (const key of RING) {
         const [{ sent }, next] = await Promise.all([read(key), read(getNext(key))]);

@@ -1,8 +1,9 @@
 import type { Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { FirstFolder, ReversedFolder } from '../../../state-machine/ranges/releases.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas } from '../feature.js';
+import { Folder } from '../folders/generated/operations.js';
+import { Folder as ReversedFolder } from '../folders/release-2/generated/operations.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { switchRelease } from './rollbacks.js';
 
@@ -41,7 +42,7 @@ export const ranges: Feature = {
       );
     }
     return {
-      machines: { [MACHINE]: () => entities(FirstFolder) },
+      machines: { [MACHINE]: () => entities(Folder) },
       use({ client, random }) {
         const addRoot = (): string => roots[roots.push(`r${roots.length}`) - 1]!;
         const drawRanks = () => Array.from({ length: KEYS_PER_CHILD }, () => Math.floor(2_000 * random()));

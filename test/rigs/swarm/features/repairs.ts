@@ -1,33 +1,15 @@
-import { cmd, qry, StateMachine, table } from 'decoraft';
+import { localProject } from 'decoraft/internal/project';
 import { machineId, operationId, type RepairProposal, type SessionId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Candidate, defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { Candidate, Replica } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, listReplicas } from '../feature.js';
+import { Tally } from '../machines/generated/operations.js';
+import type { Counts } from '../machines/tally.machine.js';
 
 const KEYS = ['t0', 't1', 't2', 't3', 't4', 't5'];
 const OPERATOR = 'operator';
-
-type Counts = Record<string, number>;
-
-/** Counts the marks of each source, both in a field and in a table. */
-class Tally extends StateMachine {
-  private counts: Counts = {};
-  private rows = table<string, number, 'count'>({ indexes: { count: (count) => count } });
-
-  @cmd mark(source: string): void {
-    this.counts[source] = (this.counts[source] ?? 0) + 1;
-    this.rows.set(source, (this.rows.get(source) ?? 0) + 1);
-  }
-
-  @qry read(): readonly Counts[] {
-    const indexed = this.rows.index('count').range({ limit: 999 });
-    return [this.counts, Object.fromEntries(indexed.map(({ indexKey, key }) => [key, indexKey as number]))];
-  }
-}
-
-defineOperations(Tally, '\nmachine Tally\ncmd mark(source: string): void\nqry read(): unknown\n');
 
 /**
  * The operator adds marks by repairs. It sends each plan late or repeatedly, to the part that holds the key
@@ -108,7 +90,7 @@ function mayPlan({ appliedIndex, machines, split, visibleIndex }: Replica, key: 
  * Passes a command to a candidate that the replica has not run, and returns the repair for that difference.
  */
 function planMark(replica: Replica, key: string): RepairProposal | undefined {
-  const shadow = new Replica(replica.codec);
+  const shadow = new Replica(replica.codec, { project: localProject });
   shadow.register('tallies', entities(Tally));
   const candidate = new Candidate(shadow, { releases: new Map() });
   const machine = machineId('tallies');

@@ -1,12 +1,15 @@
+import type { StateMachine } from 'decoraft';
 import { machineId, type RollbackStep } from 'decoraft/internal/protocol';
 import { planRollback } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { BadTill, Till, TippedTill } from '../../../state-machine/upgrades/tills.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+import { Register } from '../registers/generated/operations.js';
+import { Register as TippedRegister } from '../registers/release-2/generated/operations.js';
+import { Register as ChangedRegister } from '../registers/release-3/generated/operations.js';
 
-const MACHINE = 'counters';
+const MACHINE = 'registers';
 const KEYS = ['c0', 'c1', 'c2', 'c3'];
 
 /** A release adds a field. The operator rolls it back and forward again, and no sale is lost or counted twice. */
@@ -14,15 +17,15 @@ export const rollbacks: Feature = {
   name: 'rollbacks',
   needs: ['entities'],
   create({ draws, note, random: draw }) {
-    const Next = draws.number('onlyAdds', [0, 1]) ? TippedTill : BadTill;
+    const Next = draws.number('onlyAdds', [0, 1]) ? TippedRegister : ChangedRegister;
     const sales = { begun: 0, acknowledged: 0 };
     let isPublished = false;
     function publish({ cluster }: Stage): void {
-      if (!isPublished) cluster.build = { ...cluster.build, [MACHINE]: () => entities(Next) };
+      if (!isPublished) cluster.build = { ...cluster.build, [MACHINE]: () => entities<StateMachine>(Next) };
       isPublished = true;
     }
     return {
-      machines: { [MACHINE]: () => entities(Till) },
+      machines: { [MACHINE]: () => entities(Register) },
       use: ({ client, random }) => ({
         async round() {
           sales.begun += 1;
@@ -80,17 +83,17 @@ export function switchRelease(
   let requested: RollbackStep | undefined;
   for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
     if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(machine))) continue;
-    const { definitions, step } = planRollback(replica, { application: machine, to })[0]!;
+    const { application, release } = replica.machines.activations.of(machineId(machine))!;
+    const { definitions, step } = planRollback(replica, { application, to })[0]!;
     if (step.from === step.to) continue;
     requested = step;
-    const { release } = replica.machines.activations.of(machineId(machine))!;
     const { proposer } = groupStatus.node!;
     stage.operator.request(stage.cluster.node(id)!, 'rollback', async () =>
       proposer.proposeOwn({
         kind: 'agree-machines',
         onlyFirst: false,
         machines: definitions,
-        replaces: [release],
+        replaces: definitions.map(() => release),
       }),
     );
   }

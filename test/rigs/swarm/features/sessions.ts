@@ -1,6 +1,6 @@
 import type { Cluster } from 'decoraft/client';
 import type { Feature } from '../feature.js';
-import { KEYS } from '../wallets/wallet.js';
+import { KEYS } from '../wallets/wallet.machine.js';
 
 /** Guests enter some wallets. Then they close their session, or are killed so that it expires. */
 export const sessions: Feature = {

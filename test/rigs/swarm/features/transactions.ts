@@ -2,9 +2,10 @@ import { hasCode, type Random } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, createViolation, type Feature, follow, listReplicas, sum } from '../feature.js';
+import { Purse } from '../links/generated/operations.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { createRepairStep } from '../links/linked-repairs.js';
-import { type Ending, FIRST_CENTS, Purse, PURSES, type Statement, WITNESS } from '../links/purse.js';
+import { type Ending, FIRST_CENTS, PURSES, type Statement, WITNESS } from '../links/purse.machine.js';
 import { createErasure } from './erasures.js';
 
 const TOTAL = FIRST_CENTS * PURSES.length;

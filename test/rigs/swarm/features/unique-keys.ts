@@ -2,9 +2,10 @@ import { hasCode } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, follow } from '../feature.js';
+import { Profile } from '../links/generated/operations.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { createRepairStep } from '../links/linked-repairs.js';
-import { type Directory, Profile, PROFILES, TAGS } from '../links/profile.js';
+import { type Directory, PROFILES, TAGS } from '../links/profile.machine.js';
 import { createErasure } from './erasures.js';
 
 /** Fewer than the profiles, so that many edits collide. */

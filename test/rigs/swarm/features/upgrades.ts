@@ -1,24 +1,28 @@
+import type { StateMachine } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import type { Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { Inverted } from '../../../state-machine/indexes/scores.js';
-import { CorrectedTour } from '../bookings/corrected-tour.js';
-import { PoliteBooking } from '../bookings/polite-booking.js';
-import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
+import * as bookings from '../bookings/release-2/generated/operations.js';
+import * as catalog from '../catalog/release-2/generated/operations.js';
+import { getCode, maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
-import { MigratedProfile } from '../links/profile.js';
-import { MigratedPurse } from '../links/purse.js';
-import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
-import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
-import { MigratedCrate } from './imports.js';
+import * as links from '../links/release-2/generated/operations.js';
+import { Wallet } from '../wallets/generated/operations.js';
+import * as wallets2 from '../wallets/release-2/generated/operations.js';
+import * as wallets3 from '../wallets/release-3/generated/operations.js';
+import * as wallets4 from '../wallets/release-4/generated/operations.js';
+import * as wallets5 from '../wallets/release-5/generated/operations.js';
+import * as wallets6 from '../wallets/release-6/generated/operations.js';
+import * as wallets7 from '../wallets/release-7/generated/operations.js';
+import { BANK, KEYS } from '../wallets/wallet.machine.js';
 
-// prettier-ignore
-const HISTORIES: readonly (readonly Behaviour[])[] = [
-  [[2, 3]], // a migration
-  [[1, 3], [1, 2]], // code alone
-  [[1, 3], [1, 2], [1, 3]], // an undo
-  [[1, 2], [2, 3], [2, 5]], // a migration between changes of code
-  [[2, 3], [2, 2], [3, 2]], // two migrations
+/** The builds that a seed deploys. The files `wallets/release-N.diff` have their changes. */
+const HISTORIES = [
+  [wallets5], // a migration
+  [wallets2, wallets3], // code alone
+  [wallets2, wallets3, wallets4], // an undo
+  [wallets3, wallets5, wallets6], // a migration between changes of code
+  [wallets5, wallets6, wallets7], // two migrations
 ];
 
 /** Rolling deployments during the faults. Their releases give other results, and send to a new machine. */
@@ -30,27 +34,39 @@ export const upgrades: Feature = {
     const restartShare = draws.number('restartShare', [0.1, 0.4, 1]);
     // A deployment that overtakes the previous one makes nodes or groups skip a release.
     const overtakeShare = draws.number('overtakeShare', [0.001, 0.1]);
-    const pending = createReleases(HISTORIES[draws.number('history', [1, 2, 3, 4, 5]) - 1]!);
-    let latest = Wallet;
+    const pending = [...HISTORIES[draws.number('history', [1, 2, 3, 4, 5]) - 1]!];
+    let latestId = getCode(Wallet).id;
     const publish = ({ cluster }: Stage): void => {
-      const type = (latest = pending.shift()!);
-      const changes = { wallets: () => entities(type), [BANK]: () => new type(), totals: () => new Totals() };
+      const { Totals, Wallet: Next } = pending.shift()!;
+      latestId = getCode(Next).id;
+      const changes = {
+        wallets: () => entities<StateMachine>(Next),
+        [BANK]: () => new Next(),
+        totals: () => new Totals(),
+      };
       cluster.build = {
         ...cluster.build,
         ...changes,
-        ...(has('imports') && { crates: () => entities(MigratedCrate) }),
-        ...(has('indexes') && { scores: () => entities(Inverted) }),
-        ...(has('transactions') && { purses: () => entities(MigratedPurse) }),
-        ...(has('unique-keys') && { profiles: () => entities(MigratedProfile) }),
-        ...(has('workflows') && { bookings: () => entities(PoliteBooking) }),
-        ...(has('sagas') && { tours: () => entities(CorrectedTour) }),
+        ...(has('imports') && { crates: () => entities(catalog.Crate) }),
+        ...(has('indexes') && { scores: () => entities(catalog.Score) }),
+        ...(has('transactions') && { purses: () => entities(links.Purse) }),
+        ...(has('unique-keys') && { profiles: () => entities(links.Profile) }),
+        ...(has('workflows') && {
+          bookings: () => entities(bookings.Booking),
+          venues: () => entities(bookings.Venue),
+        }),
+        ...(has('sagas') && {
+          tours: () => entities(bookings.Tour),
+          legs: () => entities(bookings.Leg),
+          'tour-venues': () => entities(bookings.Venue),
+        }),
       };
     };
     return {
       operate(stage) {
         const active = listActive(stage);
         if (stage.world.nowMs < startMs || active.length === 0) return;
-        if (pending.length > 0 && (active.includes(latest.name) || random() < overtakeShare)) publish(stage);
+        if (pending.length > 0 && (active.includes(latestId) || random() < overtakeShare)) publish(stage);
         if (stage.cluster.nodes.some(({ build }) => build['totals'])) note();
         maybeUpgradeNode(stage, random, restartShare);
       },
@@ -67,8 +83,8 @@ export const upgrades: Feature = {
           'messages-once-in-order',
           `the new machine has ${received} of ${sent} reports`,
         );
-        const other = listActive(stage).find((id) => id !== latest.name);
-        check(!other, 'deployments-finish', `a replica runs ${other}, not ${latest.name}`);
+        const other = listActive(stage).find((id) => id !== latestId);
+        check(!other, 'deployments-finish', `a replica runs ${other}, not ${latestId}`);
       },
     };
   },

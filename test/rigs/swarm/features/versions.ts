@@ -1,60 +1,10 @@
-import { cmd, qry, StateMachine } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import type { Stage } from 'decoraft/internal/testing';
 import { counterModel, linearizable } from 'decoraft/testing';
-import { defineMigration } from '../../../support/releases.js';
+import { Counter } from '../counters/generated/operations.js';
+import { Counter as WiderCounter } from '../counters/release-2/generated/operations.js';
+import { Counter as MigratedCounter } from '../counters/release-3/generated/operations.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
-import { call, check, type Feature, listReplicas, sum } from '../feature.js';
-
-const COUNTER = '\nmachine Counter\ncmd add(by: number): number\nqry current(): number\n';
-
-class OneNumber extends StateMachine {
-  value = 0;
-
-  @cmd add(by: number): number {
-    return (this.value += by);
-  }
-
-  @qry current(): number {
-    return this.value;
-  }
-}
-defineOperations(OneNumber, COUNTER);
-
-/** The next version. It returns the same results, but has another state and one more command. */
-class ManyNumbers extends StateMachine {
-  added: number[] = [];
-
-  override migrate({ value }: { readonly value: number }): unknown {
-    return { added: [value] };
-  }
-
-  @cmd add(by: number): number {
-    this.added.push(by);
-    return this.current();
-  }
-
-  @cmd forget(): void {
-    this.added = [this.current()];
-  }
-
-  @qry current(): number {
-    return sum(this.added);
-  }
-}
-defineOperations(ManyNumbers, `${COUNTER}cmd forget(): void\n`);
-defineMigration(ManyNumbers, OneNumber, { dropped: ['value'] });
-
-/** The first version with a new field, and without a release. */
-class CountedNumber extends OneNumber {
-  additions = 0;
-
-  @cmd override add(by: number): number {
-    this.additions += 1;
-    return super.add(by);
-  }
-}
-defineOperations(CountedNumber, COUNTER);
+import { call, check, type Feature, listReplicas } from '../feature.js';
 
 /** A single machine stays linearizable while a rolling deployment migrates its state, or adds a field. */
 export const versions: Feature = {
@@ -62,14 +12,14 @@ export const versions: Feature = {
   create({ draws, note, random }) {
     const startMs = draws.number('upgradeAtMs', [1_500, 3_000]);
     const restartShare = draws.number('restartShare', [0.1, 0.4, 1]);
-    const Next = draws.number('newField', [0, 0, 1]) ? CountedNumber : ManyNumbers;
+    const Next = draws.number('newField', [0, 0, 1]) ? WiderCounter : MigratedCounter;
     let isPublished = false;
     function publish({ cluster }: Stage): void {
       if (!isPublished) cluster.build = { ...cluster.build, counter: () => new Next() };
       isPublished = true;
     }
     return {
-      machines: { counter: () => new OneNumber() },
+      machines: { counter: () => new Counter() },
       checks: [linearizable(counterModel())],
       use: ({ client, random: draw, record }) => ({
         async round() {
@@ -91,12 +41,12 @@ export const versions: Feature = {
         upgradeAllNodes(stage);
       },
       async audit(client, stage) {
-        // Until the group has agreed on a new field, each command sees its initial value. So two commands
-        // are needed to show that the field is kept.
+        // Two commands show that the new field keeps its value.
         for (const by of [0, 0]) await call(client, 'counter').run('add', by);
         await call(client, 'counter').read('current');
         for (const { machine, version } of listCounters(stage)) {
-          const isUpgraded = machine instanceof CountedNumber ? machine.additions > 1 : version === 2;
+          const isUpgraded =
+            (machine as WiderCounter).additions > 1 && version === (Next === WiderCounter ? 1 : 2);
           check(isUpgraded, 'deployments-finish', `version ${version} has ${JSON.stringify(machine)}`);
         }
       },

@@ -1,38 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
-import { cmd, qry, StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
-import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { ATTEMPTS, createShelves, type Shelves } from '../../../state-machine/read-only/attempts.js';
 import { call, check, type Feature } from '../feature.js';
+import { Cabinet } from '../machines/generated/operations.js';
 
 const CABINETS = ['c0', 'c1'];
 const NAMES = [...ATTEMPTS.keys()];
-
-class Cabinet extends StateMachine {
-  private shelves = createShelves();
-  private visits = 0;
-
-  /** Makes the next snapshot store the shelves as this replica has them in memory. */
-  @cmd visit(): void {
-    this.visits += 1;
-  }
-
-  @qry attempt(name: string): void {
-    ATTEMPTS.get(name)!(this.shelves);
-  }
-
-  @qry contents(): Shelves {
-    return this.shelves;
-  }
-}
-
-defineOperations(
-  Cabinet,
-  '\nmachine Cabinet\ncmd visit(): void\nqry attempt(name: string): void\nqry contents(): unknown\n',
-);
 
 /** Queries try to change each kind of value. All of them fail, and the values stay. */
 export const writingQueries: Feature = {

@@ -1,10 +1,7 @@
-import { stableHash } from 'decoraft/internal/base';
 import { type CallOptions, type Cluster, MachineClient, type Unsubscribe } from 'decoraft/internal/client';
-import type { OperationId } from 'decoraft/internal/protocol';
 import { cmd, defineOperations, event, qry, StateMachine, sub } from 'decoraft/internal/state-machine';
 
 const STORED_VALUE_LENGTH = 24;
-const toOperationId = (name: string): OperationId => stableHash(name) as OperationId;
 
 /** Result of a command. Contains everything that must be equal on all replicas. */
 export interface Effect {
@@ -96,53 +93,19 @@ export interface LedgerState {
   readonly told: number;
 }
 
-const TEXT = { kind: 'string' } as const;
-const NUMBER = { kind: 'number' } as const;
-const ANYTHING = { kind: 'unknown' } as const;
-const parameter = (name: string, schema: typeof TEXT | typeof NUMBER) => ({ name, schema, optional: false });
-
-defineOperations(Ledger, {
-  format: 1,
-  machine: 'Ledger',
-  operations: [
-    {
-      id: toOperationId('put'),
-      name: 'put',
-      kind: 'cmd',
-      parameters: [
-        parameter('client', TEXT),
-        parameter('number', NUMBER),
-        parameter('key', TEXT),
-        parameter('value', TEXT),
-      ],
-      result: ANYTHING,
-    },
-    {
-      id: toOperationId('refuse'),
-      name: 'refuse',
-      kind: 'cmd',
-      parameters: [parameter('client', TEXT), parameter('number', NUMBER)],
-      result: ANYTHING,
-    },
-    {
-      id: toOperationId('get'),
-      name: 'get',
-      kind: 'qry',
-      parameters: [parameter('key', TEXT)],
-      result: ANYTHING,
-    },
-    { id: toOperationId('toldSoFar'), name: 'toldSoFar', kind: 'qry', parameters: [], result: NUMBER },
-    { id: toOperationId('onPut'), name: 'onPut', kind: 'sub', parameters: [], result: ANYTHING },
-    {
-      id: toOperationId('onKey'),
-      name: 'onKey',
-      kind: 'sub',
-      parameters: [parameter('key', TEXT)],
-      result: ANYTHING,
-    },
-  ],
-  types: {},
-});
+// This class runs from its source: a release refuses `$withoutRollback`, and `ledger.slow.test.ts` replaces `put`.
+defineOperations(
+  Ledger,
+  `
+machine Ledger
+cmd put(client: string, number: number, key: string, value: string): unknown
+cmd refuse(client: string, number: number): unknown
+qry get(key: string): unknown
+qry toldSoFar(): number
+sub onPut(): unknown
+sub onKey(key: string): unknown
+`,
+);
 
 /** Almost identical to a generated client. */
 export class LedgerClient extends MachineClient {

@@ -1,4 +1,5 @@
 import type { StateMachine } from 'decoraft';
+import { localProject } from 'decoraft/internal/project';
 import {
   type LinkedRepairProposal,
   machineId,
@@ -6,7 +7,7 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Candidate, Replica } from 'decoraft/internal/state-machine';
+import { Candidate, getOriginal, Replica } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { listReplicas, type Run } from '../feature.js';
@@ -30,7 +31,7 @@ export function createRepairStep({ count, random }: Run, machine: string) {
   return (stage: Stage, command: Command): void =>
     requestAtLeaders(stage, machine, 'linked repair', async (raft, { proposer, snapshots }) => {
       await snapshots.whenRestored();
-      const type = raft.machines.get(machine)!.constructor as new () => StateMachine;
+      const type = getOriginal(raft.machines.get(machine)!).constructor as new () => StateMachine;
       const isLeading = listReplicas(stage).includes(raft) && raft.isLeader;
       const proposal = isLeading && planRepair(raft.replica, machine, type, command);
       if (proposal) plans.push({ command, proposal });
@@ -55,7 +56,7 @@ export function planRepair(
   const { args, key, method } = command;
   if (!replica.split.isReady || !replica.split.holdsPartition(key.split('/')[0]!)) return undefined;
   const machine = machineId(name);
-  const shadow = new Replica(replica.codec);
+  const shadow = new Replica(replica.codec, { project: localProject });
   shadow.register(name, entities(type));
   const { release } = replica.machines.activations.of(machine)!;
   const candidate = new Candidate(shadow, { releases: new Map([[name, release]]) });

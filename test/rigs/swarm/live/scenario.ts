@@ -1,7 +1,7 @@
 import type { Principal } from 'decoraft';
 import type { Random } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
-import { CALLS, CHANGES, LOOKUPS, MEMBERS, OWN_READS, type Step } from './card.js';
+import { CALLS, CHANGES, LOOKUPS, MEMBERS, OWN_READS, type Step } from './card.machine.js';
 
 export const BACKEND: Principal = { id: 'backend', roles: ['decoraft:admin'] };
 /** Some only differ in their roles. */

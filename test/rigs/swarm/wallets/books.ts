@@ -8,7 +8,8 @@ import {
 } from 'decoraft/internal/testing';
 import { check, sum, type User, isAboveLimit } from '../feature.js';
 import { failOnSessionExpiry } from '../ledger/workload.js';
-import { BANK, KEYS, type Statement, WalletClient } from './wallet.js';
+import { WalletClient } from './generated/wallet.client.js';
+import { BANK, KEYS, type Statement } from './wallet.machine.js';
 
 const MAX_IN_FLIGHT = 15;
 

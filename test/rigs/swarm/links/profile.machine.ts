@@ -1,7 +1,4 @@
 import { cmd, index, qry, ref, StateMachine } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
-import { addParts } from '../../../support/fingerprint-parts.js';
-import { defineMigration, defineRelease } from '../../../support/releases.js';
 
 export const PROFILES = ['u0', 'u1', 'u2', 'u3', 'u4', 'u5', 'u6', 'u7'];
 export const TAGS = ['red', 'green', 'blue'];
@@ -69,31 +66,3 @@ export class Profile extends StateMachine {
     };
   }
 }
-
-/** Its migration changes nothing, but makes the group build both indexes again. */
-export class MigratedProfile extends Profile {
-  override migrate(state: object): object {
-    return state;
-  }
-}
-
-defineOperations(
-  Profile,
-  `
-machine Profile
-qry byName($range: { limit: number }): unknown
-qry byTag($range: { limit: number }): unknown
-cmd edit(name: string, tags: string[]): void
-cmd swap(other: string): void
-cmd share(other: string, name: string): void
-cmd leave(): void
-qry read(): unknown
-qry directory(): unknown
-`,
-);
-
-const PARTS = { 'calls Profile.edit': '*', 'unique byName': 'true', 'count byTag': '1' };
-defineRelease(Profile);
-addParts(Profile, PARTS);
-defineMigration(MigratedProfile, Profile);
-addParts(MigratedProfile, PARTS);

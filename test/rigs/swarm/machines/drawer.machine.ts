@@ -1,6 +1,4 @@
 import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
-import { defineRelease } from '../../../support/releases.js';
 
 export interface DrawerView {
   readonly label: string;
@@ -11,6 +9,7 @@ export interface DrawerView {
 
 /** The key is a tenant, a slash, and a number. */
 export class Drawer extends StateMachine {
+  static readonly partitioned = true;
   private label = '';
   private cents = 0;
   private lines = table<number, number>();
@@ -44,16 +43,3 @@ export class Drawer extends StateMachine {
     return items.map(({ entity }) => ref.asSystem(Drawer, 'drawers', entity).read());
   }
 }
-
-defineOperations(
-  Drawer,
-  `
-machine Drawer
-qry byLabel($range: { prefix: string[], limit: number }): unknown
-cmd pay(id: number, to: string, label: string): void
-cmd book(id: number, cents: number): void
-qry read(): unknown
-qry readAll(): unknown
-`,
-);
-defineRelease(Drawer, undefined, { partitioned: 'true', 'calls Drawer.book': '*', 'unique byLabel': 'true' });

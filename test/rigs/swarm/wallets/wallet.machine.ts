@@ -1,8 +1,4 @@
 import { cmd, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
-import type { Subscription, Unsubscribe } from 'decoraft/client';
-import { type LiveQueries, MachineClient } from 'decoraft/generated/client';
-import { defineOperations } from 'decoraft/internal/state-machine';
-import { defineRelease } from '../../../support/releases.js';
 
 /** The name of the one wallet that is a single machine, and so stays in the first group. */
 export const BANK = 'bank';
@@ -50,7 +46,7 @@ export class Wallet extends StateMachine {
   }
 
   /** Receives `amount`. Pays `number` along `route`, which forks where two or six wallets are left. */
-  @cmd add(source: string, number: number, amount: number, route: string[]): number {
+  @cmd add(source: string, number: number, amount: number, route: readonly string[]): number {
     const { state } = this;
     (state.received[source] ??= []).push(number);
     state.balance += amount;
@@ -65,7 +61,8 @@ export class Wallet extends StateMachine {
   }
 
   /** Starts two timers for each delay, once the first timer of the previous delay has fired. */
-  @cmd remind(source: string, number: number, [delayMs, ...later]: number[], route: string[]): number {
+  @cmd remind(source: string, number: number, delaysMs: readonly number[], route: readonly string[]): number {
+    const [delayMs, ...later] = delaysMs;
     if (delayMs !== undefined) {
       this.schedule(delayMs, 'remind', 'timer', ++this.state.timers, later, []);
       this.schedule(delayMs, 'add', 'timer', ++this.state.timers, 0, route);
@@ -92,56 +89,5 @@ export class Wallet extends StateMachine {
     state.timeMs = context.time;
     this.onChanged().notify(++state.count);
     return state.count;
-  }
-}
-
-export const WALLET = `
-machine Wallet
-sub onChanged(): number
-cmd add(source: string, number: number, amount: number, route: string[]): number
-cmd remind(source: string, number: number, delaysMs: number[], route: string[]): number
-cmd enter(): void
-qry count(): number
-qry read(): unknown
-`;
-defineOperations(Wallet, WALLET);
-defineRelease(Wallet);
-
-export class WalletClient extends MachineClient {
-  protected static override readonly table: string = WALLET;
-
-  onChanged(): Subscription<number>;
-  onChanged(listener: (count: number) => void): Promise<Unsubscribe>;
-  onChanged(listener?: (count: number) => void): Subscription<number> | Promise<Unsubscribe> {
-    return this.subscribe('onChanged', [], listener);
-  }
-
-  add(client: string, number: number, route: readonly string[]): Promise<number> {
-    return this.command('add', [client, number, 0, route]);
-  }
-
-  remind(
-    client: string,
-    number: number,
-    delaysMs: readonly number[],
-    route: readonly string[],
-  ): Promise<number> {
-    return this.command('remind', [client, number, delaysMs, route]);
-  }
-
-  enter(): Promise<void> {
-    return this.command('enter', []);
-  }
-
-  count(): Promise<number> {
-    return this.query('count', []);
-  }
-
-  read(): Promise<Statement> {
-    return this.query('read', []);
-  }
-
-  get live(): LiveQueries<WalletClient, 'count'> {
-    return this.liveQueries({ count: 'session' });
   }
 }

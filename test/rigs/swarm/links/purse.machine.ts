@@ -1,14 +1,9 @@
 import { cmd, qry, ref, StateMachine, table } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
-import { addParts } from '../../../support/fingerprint-parts.js';
-import { defineMigration, defineRelease } from '../../../support/releases.js';
 
 export const PURSES = ['p0', 'p1', 'p2', 'p3', 'p4', 'p5'];
 /** A further purse, which books transfers with 0 cents. So its erasure destroys no money. */
 export const WITNESS = 'witness';
 export const FIRST_CENTS = 1_000;
-/** The migration adds this to the stored amount, so a missed or repeated one shows. */
-const OFFSET = 1_000_000;
 
 /** `throws`: the last receiver throws after its changes. `caught`: its caller also catches that error. */
 export type Ending = 'succeeds' | 'throws' | 'caught';
@@ -25,24 +20,25 @@ const open = (key: string) => ref.asSystem(Purse, 'purses', key);
 
 /** Each purse of a transfer changes a field and a row, and schedules a timer. */
 export class Purse extends StateMachine {
-  protected stored = FIRST_CENTS;
+  private stored = FIRST_CENTS;
   private lines = table<number, number>();
   private confirmed: number[] = [];
 
   /** Pays `cents` along the route, and then a fee of 1 cent to the first receiver, which so gets a second command. */
-  @cmd pay(id: number, cents: number, route: string[], ending: string): void {
+  @cmd pay(id: number, cents: number, route: string[], ending: Ending): void {
     this.book(id, -cents - 1);
     open(route[0]!).pass(id, cents, route.slice(1), ending);
     open(route[0]!).pass(id, 1, [], 'succeeds');
   }
 
-  @cmd payWithWitness(id: number, cents: number, route: string[], ending: string): void {
+  @cmd payWithWitness(id: number, cents: number, route: string[], ending: Ending): void {
     open(WITNESS).pass(id, 0, [], 'succeeds');
     this.pay(id, cents, route, ending);
   }
 
   /** Keeps 1 cent, and passes the rest on. The last purse keeps all. */
-  @cmd pass(id: number, cents: number, [next, ...rest]: string[], ending: string): void {
+  @cmd pass(id: number, cents: number, route: string[], ending: Ending): void {
+    const [next, ...rest] = route;
     this.book(id, next === undefined ? cents : 1);
     if (next === undefined && ending !== 'succeeds') throw new Error('refused');
     try {
@@ -76,36 +72,3 @@ export class Purse extends StateMachine {
     this.lines.set(id, (this.lines.get(id) ?? 0) + cents);
   }
 }
-
-/** Often migrates within a nested call, which may then roll back. */
-export class MigratedPurse extends Purse {
-  protected override stored = FIRST_CENTS + OFFSET;
-
-  override migrate({ stored }: { stored: number }): object {
-    return { stored: stored + OFFSET };
-  }
-
-  @qry override balance(): number {
-    return this.stored - OFFSET;
-  }
-}
-
-defineOperations(
-  Purse,
-  `
-machine Purse
-cmd pay(id: number, cents: number, route: string[], ending: string): void
-cmd payWithWitness(id: number, cents: number, route: string[], ending: string): void
-cmd pass(id: number, cents: number, route: string[], ending: string): void
-cmd confirm(id: number): void
-qry balance(): number
-qry balances(): number[]
-qry read(): unknown
-`,
-);
-
-const PARTS = { 'calls Purse.pass': '*', 'reads Purse.balance': '*' };
-defineRelease(Purse);
-addParts(Purse, PARTS);
-defineMigration(MigratedPurse, Purse);
-addParts(MigratedPurse, PARTS);

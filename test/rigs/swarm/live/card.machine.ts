@@ -1,8 +1,5 @@
 /** Machines whose queries run random plans, so that they reach each other in every way that `ref` allows. */
 import { type AccessRule, cmd, index, qry, ref, StateMachine, table } from 'decoraft';
-import { getErrorMessage } from 'decoraft/internal/base';
-import { defineOperations, getSources } from 'decoraft/internal/state-machine';
-import { defineRelease } from '../../../support/releases.js';
 
 export const CHANGES = ['count', 'tag', 'row', 'link', 'member', 'rule', 'pass', 'throw', 'destroy'] as const;
 export const OWN_READS = ['number', 'tags', 'row', 'rows', 'size', 'caller', 'throw'] as const;
@@ -60,7 +57,7 @@ export class Board extends StateMachine {
         return this.read(step);
       } catch (thrown) {
         if (!step.catches) throw thrown;
-        return getErrorMessage(thrown);
+        return (thrown as Error).message;
       }
     });
   }
@@ -94,8 +91,8 @@ export class Board extends StateMachine {
       case 'size':
         return this.rows.size;
       case 'clock':
-        // In a release, this is `Date.now()`.
-        return 10 ** (Math.floor(getSources().now() / 1_000) % 3);
+        // decoraft-allow impure-clock: live results must follow the clock
+        return [1, 10, 100][Math.floor(Date.now() / 1_000) % 3];
       case 'caller':
         return this.number % 2 === 0 ? this.context.principal : 'anybody';
       case 'throw':
@@ -143,6 +140,7 @@ const isMember = (user: string, tenant: string): boolean => ref(Card, 'cards', `
 
 /** The key is a tenant, a slash, and a number. Card 0 decides who is a member of the tenant. */
 export class Card extends Board {
+  static readonly partitioned: boolean = true;
   /** Depends on each of its parameters, and on other entities. */
   static override readonly access: AccessRule<Card> = ({ id, roles }, key, card, { method }) => {
     if (method === 'audit') return card.number % 4 !== 3;
@@ -164,32 +162,7 @@ export class Card extends Board {
   }
 }
 
-/** The next release has another rule and other results. */
-export class NextCard extends Card {
-  static override readonly access: AccessRule<Card> = ({ id }, key, card) =>
-    card.admits(id) && !(id === 'bob' && key.endsWith('/1'));
-
-  @qry override look(plan: Step[]): unknown[] {
-    return [...super.look(plan), 'release 2'];
-  }
-}
-
 /** Has no partitions, so it may make calls that are refused for a {@link Card}. */
-export class LooseCard extends Card {}
-
-const OPERATIONS = `
-cmd change(kind: string, number: number, plan?: unknown): void
-qry admits(user: string): boolean
-qry look(plan: unknown): unknown
-qry audit(plan: unknown): unknown
-`;
-const PARTS = { 'calls Card.change': '*', 'count byTag': '2' };
-
-defineOperations(Board, `machine Board${OPERATIONS}`);
-defineOperations(
-  Card,
-  `machine Card${OPERATIONS}qry byTag($range: { prefix: unknown, intersect?: unknown, maxScanned?: number, limit: number }): unknown\n`,
-);
-defineRelease(Card, undefined, { ...PARTS, partitioned: 'true' });
-defineRelease(NextCard, Card, { ...PARTS, partitioned: 'true' });
-defineRelease(LooseCard, undefined, PARTS);
+export class LooseCard extends Card {
+  static override readonly partitioned = false;
+}
