@@ -1,5 +1,4 @@
 /** Every kind of value, the ways to reach it, and the ways to change it. Each combination is an *attempt*. */
-// decoraft-keep-loaded: no attempt changes the package, and the swarm makes thousands of calls
 import lodash from 'lodash';
 
 interface Kind {
@@ -81,7 +80,8 @@ function createShelf({ create }: Kind) {
 type Shelf = ReturnType<typeof createShelf>;
 export type Shelves = Record<string, Shelf>;
 
-export const createShelves = (): Shelves => lodash.mapValues(KINDS, createShelf);
+export const createShelves = (): Shelves =>
+  Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, createShelf(kind)]));
 
 /** Each passes a value of the shelf to `use`. */
 const PATHS: Readonly<Record<string, (shelf: Shelf, use: (value: unknown) => unknown) => unknown>> = {
