@@ -120,7 +120,10 @@ function findNeedlessNaming(file: ts.SourceFile): ReadonlySet<number> {
     const { parent } = node;
     const [value, name] = node.arguments;
     if (!value || !name || !ts.isStringLiteral(name)) return;
-    if (ts.isExpressionStatement(parent) && value.getText() === name.text) omit(parent.getStart(), node.end);
+    const isOwnClass =
+      value.getText() === 'this' && ts.findAncestor(node, ts.isClassLike)?.name?.text === name.text;
+    if (ts.isExpressionStatement(parent) && (isOwnClass || value.getText() === name.text))
+      omit(parent.getStart(), node.end);
     const givesName = ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent);
     if (!givesName || !ts.isArrowFunction(value) || parent.name.getText() !== name.text) return;
     omit(node.getStart(), node.expression.end);
