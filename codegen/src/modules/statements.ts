@@ -33,12 +33,13 @@ export type Unit = ts.Statement | ts.VariableDeclaration;
 
 /** Returns the unit that contains a node. */
 export function findUnit(node: ts.Node): Unit {
-  const isDeclaration = (each: ts.Node): boolean =>
-    ts.isVariableDeclaration(each) &&
-    ts.isVariableDeclarationList(each.parent) &&
-    isConstantStatement(each.parent.parent) &&
-    ts.isSourceFile(each.parent.parent.parent);
-  return ts.findAncestor(node, (each) => isDeclaration(each) || ts.isSourceFile(each.parent)) as Unit;
+  return ts.findAncestor(node, (each) => isTopLevelConstant(each) || ts.isSourceFile(each.parent)) as Unit;
+}
+
+function isTopLevelConstant(node: ts.Node): boolean {
+  if (!ts.isVariableDeclaration(node)) return false;
+  const statement = node.parent.parent;
+  return isConstantStatement(statement) && ts.isSourceFile(statement.parent);
 }
 
 export function isConstantStatement(node: ts.Node): node is ts.VariableStatement {

@@ -49,8 +49,13 @@ export class TopLevel {
   }
 
   #resolve(name: ts.Identifier): readonly ts.Declaration[] {
-    const meaning = ts.SymbolFlags.Value | ts.SymbolFlags.Alias;
-    return this.#checker.resolveName(name.text, name, meaning, true)?.declarations ?? [];
+    const symbol = this.#checker.resolveName(
+      name.text,
+      name,
+      ts.SymbolFlags.Value | ts.SymbolFlags.Alias,
+      true,
+    );
+    return symbol?.declarations ?? [];
   }
 }
 
