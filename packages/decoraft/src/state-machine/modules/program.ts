@@ -47,7 +47,7 @@ export class Program implements Realm {
   firstEvaluation: FirstEvaluation | undefined;
   /** Receives each use of a variable outside of any call. */
   onUseOutside: (() => void) | undefined;
-  /** All that the first evaluation has created. */
+  /** The variables that the first evaluation has created. */
   readonly variables: Variable[] = [];
   /** The objects of `import * as name`, by their modules. */
   readonly namespaces = new Map<string, object>();
