@@ -1,4 +1,4 @@
-/** Where code has no clock or no random numbers, no result may depend on them. Reading them must still work. */
+/** If code has no clock or no random numbers, no result may depend on them. Reading them must still work. */
 import type { StateMachine } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';

@@ -46,7 +46,7 @@ const PROBLEMS = {
 export class Probe implements Sources {
   hasReadClock = false;
   hasDrawn = false;
-  /** Has the stack of the first read of the input that differs from the first probe. */
+  /** An error with the stack of the first read of the varied input. */
   read: Error | undefined;
   /** The times of the dates that the code has created. */
   dates: Set<number> | undefined;
