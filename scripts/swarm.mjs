@@ -18,8 +18,8 @@ import { Overlaps } from '../test/rigs/swarm/overlaps.ts';
 import { Swarm } from '../test/rigs/swarm/swarm.ts';
 
 const MINUTE_MS = 60_000;
-/** A run takes seconds; one that exceeds this limit has hung. */
-const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
+/** Most runs take seconds, and the largest worlds more than five minutes. A run that exceeds this limit has hung. */
+const RUN_TIMEOUT_MS = 30 * MINUTE_MS;
 /** After this many seeds without a focus, every pair of features must have overlapped. */
 const LONG_RUN_SEEDS = 500;
 const MAX_RANDOM_SEED = 2 ** 40;

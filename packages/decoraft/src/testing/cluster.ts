@@ -223,5 +223,18 @@ export function createPlacedProbe(raft: RaftService | undefined): NodeProbe | un
   if (!raft || id === undefined || (raft.isClosed && raft.groupStatus.phase !== 'closing')) return undefined;
   const life = placedLives.get(raft) ?? ++placedLifeCount;
   placedLives.set(raft, life);
-  return { id, life, raft, machines: Object.fromEntries(raft.machines) };
+  return new PlacedProbe(id, life, raft);
+}
+
+class PlacedProbe implements NodeProbe {
+  constructor(
+    readonly id: string,
+    readonly life: number,
+    readonly raft: RaftService,
+  ) {}
+
+  /** Built on request, because each event of a node creates a probe, and few checks read the machines. */
+  get machines(): NodeProbe['machines'] {
+    return Object.fromEntries(this.raft.machines);
+  }
 }

@@ -186,12 +186,12 @@ export class SimulatedNode {
 
   /** Like {@link placed}, but also while the node starts. For checks that must see every step of a replica. */
   get runningPlaced(): readonly RaftService[] {
-    const replicas = this.assembled
-      ? this.placed
-      : this.runningReplicas.filter(({ group }) => group !== DEFAULT_GROUP);
-    // A new replica may have crashed before it stored anything. Deleting its empty log loses no data.
-    for (const { group, log, status } of replicas)
+    const replicas = this.runningReplicas.filter(({ group }) => group !== DEFAULT_GROUP);
+    for (const { group, log, status } of replicas) {
+      if (status && this.assembled) this.#lastPlacedIds.set(group, status.id);
+      // A new replica may have crashed before it stored anything. Deleting its empty log loses no data.
       if (!status && log && isEmptyLog(log)) this.#lastPlacedIds.delete(group);
+    }
     return replicas;
   }
 

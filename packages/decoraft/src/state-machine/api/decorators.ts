@@ -305,11 +305,10 @@ export function getFirstName(type: { readonly prototype: object }, member: strin
  * @throws DecoraftError `InvalidArgument` for invalid roles of the class.
  */
 export function getRoles(instance: object, member: string): readonly string[] | undefined {
-  const tag = getMemberTags(instance)
-    .flat()
-    .find((each) => each.member === member && each.roles);
+  const tags = listTags(instance, member);
+  const tag = tags.find((each) => each.roles);
   const { access, name, roles } = instance.constructor as { name: string; access?: unknown; roles?: unknown };
-  const indexTag = findIndexTag(instance, member);
+  const indexTag = tags.find(({ kind }) => kind === 'index');
   if (indexTag && !indexTag.access) return tag?.roles ?? [BACKEND_ROLE];
   const implied = indexTag || (access !== undefined && access !== 'everybody') ? [EVERY_USER] : undefined;
   return tag?.roles ?? (roles === undefined ? implied : toRoles(roles, `${name}.roles`));
@@ -317,16 +316,20 @@ export function getRoles(instance: object, member: string): readonly string[] | 
 
 /** An override that is decorated again does not inherit `access`, because its keys may differ. */
 export function findIndexTag(instance: object, member: string): MemberTag | undefined {
-  return getMemberTags(instance)
-    .flat()
-    .find((each) => each.member === member && each.kind === 'index');
+  return listTags(instance, member).find(({ kind }) => kind === 'index');
 }
 
 /** Returns the schemas that a member, or the member that it overrides, declares for its arguments. */
 export function getInputSchemas(instance: object, member: string): InputSchemas | undefined {
-  return getMemberTags(instance)
-    .flat()
-    .find((each) => each.member === member && each.input)?.input;
+  return listTags(instance, member).find(({ input }) => input)?.input;
+}
+
+/** Returns the tags of one member, followed by those of the members that it overrides. */
+function listTags(instance: object, member: string): readonly MemberTag[] {
+  const found: MemberTag[] = [];
+  for (const tags of getMemberTags(instance))
+    for (const tag of tags) if (tag.member === member) found.push(tag);
+  return found;
 }
 
 function ownMetadata(prototype: object): object | undefined {
