@@ -64,15 +64,21 @@ it.each([
   'const f = () => { try { f() } catch ({ message }) { f() } }; f()',
   'const f = () => { try { f() } finally { return f() } }; f()',
   'const f = () => f(); for (;;) try { throw 1 } catch { f() } finally { continue }',
-  'try { input(new ArrayBuffer(2 ** 52)) } catch {}',
-])('no handler hides the fault of %s', (body) => {
+])('no handler hides the fault of %s', (body) => expectFault(body));
+
+// V8 collects the whole heap several times before it refuses the allocation.
+it('no handler hides the fault of a huge allocation', { tags: 'slow' }, () =>
+  expectFault('try { input(new ArrayBuffer(2 ** 52)) } catch {}'),
+);
+
+function expectFault(body: string): void {
   const run = release(body);
   for (const maxDepth of [MAX_CALL_DEPTH, UNLIMITED_DEPTH]) {
     Object.assign(callGuard, { maxDepth, fault: undefined });
     expect(run).toThrow(RangeError);
     expect(callGuard.fault).toBeInstanceOf(RangeError);
   }
-});
+}
 
 it.each([
   'Math.max(...input)',
