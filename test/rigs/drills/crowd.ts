@@ -49,7 +49,6 @@ const secret = createSecret();
 const ready = new Map<string, ChildProcess>();
 await Promise.all(Object.keys(peers).map((id) => start(id, oldProgram)));
 const operator = await connect(Object.values(peers), { secret });
-const oldNumber = (await operator.info()).releases['chores']!;
 const sockets = webSocketDialer();
 const dial: Dialer['dial'] = (_, ...others) =>
   sockets.dial(peers[[...ready.keys()][randomInt(ready.size)]!]!, ...others);
@@ -62,6 +61,8 @@ for (const team of teams) {
   await team.createChores();
   await team.watch();
 }
+
+const oldNumber = (await operator.info()).releases['chores']!;
 
 // A failed command is an unhandled rejection, which ends the drill.
 const edits = new Pace(Number(values.rate), () => teams[randomInt(teams.length)]!.edit());
