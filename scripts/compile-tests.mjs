@@ -10,13 +10,12 @@ import { fork } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { posix } from 'node:path';
+import { dirname, join, relative } from 'node:path/posix';
 import { fileURLToPath } from 'node:url';
 import { globSync } from 'tinyglobby';
 import { createLaterFolders } from './later-releases.mjs';
 import { ROOT } from './workspace.mjs';
 
-const { dirname, join, relative } = posix;
 const SCRIPT = fileURLToPath(import.meta.url);
 const BASE = ROOT.replaceAll('\\', '/');
 const TSCONFIG = join(BASE, 'test/tsconfig.classes.json');

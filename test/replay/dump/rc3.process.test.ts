@@ -27,7 +27,7 @@ const BARE_ORDER = { placed: new Date(-1), serial: 0n, weight: 1e21, tags: [], l
 
 afterEach(() => void vi.unstubAllEnvs());
 
-it('a project of rc.3 is released again, and imports its dump', { tags: 'long' }, async () => {
+it('a project of rc.3 is released again, and imports its dump into an empty cluster', async () => {
   const workspace = copyProject();
   const secret = createSecret();
   const address = (await freePeers(['a']))['a']!;
