@@ -82,13 +82,12 @@ function exchange(one: string, other: string): void {
 
 /** Copies the sources and the built files, and links the libraries. */
 function copyRepository(directory: string): void {
-  const paths = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
-    cwd: ROOT,
-    encoding: 'utf8',
-  }).split('\0');
+  const paths = listFiles('--cached', '--others');
+  // Git ignores the compiled classes of the tests.
+  const compiled = listFiles('--others', '--ignored', 'test/**/generated/*', 'test/**/release*/*');
   const built = paths.filter((path) => path.endsWith('/package.json')).map((path) => `${dirname(path)}/dist`);
   // The links to the workspaces are relative, so their copies point into the copy.
-  for (const path of [...paths, ...built, 'node_modules/decoraft', 'node_modules/@decoraft']) {
+  for (const path of [...paths, ...compiled, ...built, 'node_modules/decoraft', 'node_modules/@decoraft']) {
     if (path !== '' && existsSync(join(ROOT, path)))
       cpSync(join(ROOT, path), join(directory, path), { recursive: true, verbatimSymlinks: true });
   }
@@ -96,6 +95,11 @@ function copyRepository(directory: string): void {
     if (!/^(?:\.|@?decoraft)/.test(name))
       symlinkSync(join(ROOT, 'node_modules', name), join(directory, 'node_modules', name));
   }
+}
+
+function listFiles(...options: readonly string[]): readonly string[] {
+  const args = ['ls-files', '-z', '--exclude-standard', ...options];
+  return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).split('\0');
 }
 
 /** Returns the file that runs the edited line, and its new text. */

@@ -121,7 +121,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   },
   {
     name: 'new entities share their initial values',
-    focus: 'values',
+    test: 'test/state-machine/commands/values.slow.test.ts',
+    title: 'shares no object with the program',
     file: `${MACHINE}/store/entities/entity.ts`,
     find: 'else copyFields(instance, machine.name);',
     replace: '',

@@ -18,10 +18,21 @@ export const DETERMINISM: readonly Mutation[] = [
   {
     name: 'the fingerprint is ignored',
     test: 'test/state-machine/upgrades/releases.test.ts',
-    focus: 'releases',
     file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
     find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
     replace: ';',
+  },
+  {
+    name: 'old entries run through the newest release',
+    focus: 'releases',
+    file: 'packages/decoraft/src/state-machine/replica/machines/versioned-machine.ts',
+    find: 'recorded && this.#findClass(recorded.id, recorded.release);',
+    replace: 'this.newest.instance.constructor;',
+    also: {
+      file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
+      find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
+      replace: ';',
+    },
   },
   {
     name: 'a command reads the local clock of its replica',
