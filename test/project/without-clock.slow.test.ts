@@ -47,7 +47,9 @@ const FAILING = {
 const LIBRARY = createLibrary(
   'derived',
   `import { DateTime } from 'luxon';
-const ALL = { ${Object.entries({ ...WORKING, ...FAILING }).map(([name, [code]]) => `${name}: (due) => ${code}`)} };
+const ALL = { ${Object.entries({ ...WORKING, ...FAILING })
+    .map(([name, [code]]) => `${name}: (due) => ${code}`)
+    .join()} };
 export const derive = (name, due) => ALL[name](due);`,
   'export function derive(name: string, due: string): string;',
 );
