@@ -6,9 +6,7 @@
  * occur exactly once. The line `$ decoraft release --repair` sets that option. All other text is a comment.
  */
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { posix } from 'node:path';
-
-const { join } = posix;
+import { join } from 'node:path/posix';
 
 /**
  * Yields the folder of each later release. The caller must release one before it takes the next.
