@@ -39,7 +39,7 @@ const VALUES = [
   'Object.freeze({ $k: $n })',
   'Object.freeze([$x])',
   'Object.keys($x)',
-  '{ n: 0, get $k() { return ++this.n; } }',
+  '{ n: 0, get $k() { return Reflect.set(this, "n", this.n + 1) && this.n; } }',
   '[show($x)]',
 ];
 const EFFECTS = [
