@@ -6,7 +6,7 @@ import { createSecret, createToken, entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
-import { defineRelease } from '../../support/releases.js';
+import { defineRelease, joinRelease } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { Gateway, Hall, Script } from './generated/operations.js';
 import { ScriptClient } from './generated/script.client.js';
@@ -31,6 +31,7 @@ it.each([Object.assign(new Error(), { message: null }), Object.create(null)])(
 it('a snapshot can be restored while a release builds the indexes of runs', () => {
   class Next extends Script {}
   defineRelease(Next, Script);
+  joinRelease('test/state-machine/workflows', 2, Next);
   const deploy = (type: typeof Script, earlier?: GroupLog): GroupLog => {
     const replica = new Replica({ encode: encodeValue, decode: decodeValue });
     replica.register('scripts', entities(type));
