@@ -3,15 +3,15 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release4_aaa601946b4a } from '../releases/0004-aaa601946b4a.release.js';
+import { read as release5_aaa601946b4a } from '../releases/0005-aaa601946b4a.release.js';
 import { read as part_18876de5a598 } from '../releases/parts/booking-class.18876de5a598.release.js';
 import { read as part_897a745c5677 } from '../releases/parts/bulk-class.897a745c5677.release.js';
-import { read as part_f172a79b8ea5 } from '../releases/parts/checkout-machine-ts.f172a79b8ea5.release.js';
+import { read as part_540c7f1a7ed0 } from '../releases/parts/checkout-machine-ts.540c7f1a7ed0.release.js';
 import { read as part_af17128f0629 } from '../releases/parts/customers-class.af17128f0629.release.js';
 import { read as part_23a183f3f211 } from '../releases/parts/journal-class.23a183f3f211.release.js';
 import { read as part_4b196091b6fd } from '../releases/parts/note-class.4b196091b6fd.release.js';
 import { read as part_dd8a716de92c } from '../releases/parts/purchase-class.dd8a716de92c.release.js';
-import { read as part_1fef043b0db2 } from '../releases/parts/records-machine-ts.1fef043b0db2.release.js';
+import { read as part_8aad4072edec } from '../releases/parts/records-machine-ts.8aad4072edec.release.js';
 import { read as part_6d6084eb848a } from '../releases/parts/reminder-class.6d6084eb848a.release.js';
 import { read as part_22bfe95118f6 } from '../releases/parts/room-class.22bfe95118f6.release.js';
 import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dcc103f.release.js';
@@ -19,13 +19,13 @@ import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dc
 export const application: Application = new Application({
   name: 'decoraft-state',
   id: 'aaa601946b4a',
-  number: 4,
+  number: 5,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release4_aaa601946b4a,
+    release5_aaa601946b4a,
   ],
   parts: {
     '18876de5a598': part_18876de5a598,
@@ -37,7 +37,7 @@ export const application: Application = new Application({
     '6d6084eb848a': part_6d6084eb848a,
     '22bfe95118f6': part_22bfe95118f6,
     '34109dcc103f': part_34109dcc103f,
-    'f172a79b8ea5': part_f172a79b8ea5,
-    '1fef043b0db2': part_1fef043b0db2,
+    '540c7f1a7ed0': part_540c7f1a7ed0,
+    '8aad4072edec': part_8aad4072edec,
   },
 });
