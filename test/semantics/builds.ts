@@ -62,7 +62,7 @@ defineRelease(FirstBooth, undefined, {
   'calls Booth.read': 'qry 94791605',
 });
 
-/** Has the ID and the fingerprint that the generator gave to its parent for the recording. */
+/** The ID and the fingerprint are those that the generator computed for the parent at the time of the recording. */
 export class RecordedRelay extends Relay {}
 defineOperations(RecordedRelay, getDefinition(Relay).table, {
   code: {

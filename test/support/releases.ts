@@ -23,7 +23,7 @@ import {
 type Class = ReturnType<Release['load']>;
 
 /**
- * Gives a subclass the table of its generated parent, but no release. It runs from its source, without guards and
+ * Defines a subclass with the table of its generated parent, but without a release. It runs from its source, without guards and
  * fresh modules. Only for a test that spies on the class, or that needs what only Decoraft's own machines may do.
  */
 export function defineUncompiled(type: Class): void {

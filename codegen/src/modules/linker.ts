@@ -2,6 +2,7 @@
 import { listExports } from '../bundler.js';
 import { type LibraryEntry, type OwnFile, readText, type Target } from './graph.js';
 import { type Import, NAMESPACE, REQUIRED } from './module-shape.js';
+import { isEsModule } from './own-module.js';
 import { toValueName } from './rewriter.js';
 
 /** A variable of an own file, an export of any other module, or a namespace. */
@@ -53,7 +54,10 @@ export class Linker {
 
   #follow(file: OwnFile, { members, name, specifier }: Import, route: readonly string[]): Origin | undefined {
     const origin = this.findExport(file.targets.get(specifier)!, name, route);
-    return origin && members ? { ...origin, members } : origin;
+    if (!origin || !members) return origin;
+    // `utils.format()` passes the namespace as `this`, through which the function may reach any other member.
+    const needsAll = members.some((member) => mayUseThis(this.findExport(origin.target, member)?.target));
+    return needsAll ? origin : { ...origin, members };
   }
 
   #findInStars(file: OwnFile, name: string, route: readonly string[]): Origin | undefined {
@@ -103,6 +107,12 @@ export class Linker {
     const json = this.#emit(this.findExport(target, 'default')!, outer);
     return `{ json: ${json}, get value() { return this.json.value[${quote(name)}]; } }`;
   }
+}
+
+/** Functions in CommonJS often call each other through `this`. Those of a package with ES modules do not. */
+function mayUseThis(target: Target | undefined): boolean {
+  if (target?.kind === 'library') return !isEsModule(readText(target.path));
+  return target?.kind === 'own' && target.module.usesThis;
 }
 
 const isJson = ({ path }: OwnFile): boolean => path.endsWith('.json');

@@ -10,7 +10,9 @@ export interface OwnModule extends ModuleShape {
   readonly variables: ReadonlySet<string>;
   /** The variables of the imports that its code uses. */
   readonly usedImports: readonly string[];
-  /** Lacks the declarations of both, which `linker.ts` adds. */
+  /** Whether it has a `this` outside of its classes. */
+  readonly usesThis: boolean;
+  /** Lacks the declarations of the variables and imports, which `linker.ts` adds. */
   readonly script: MappedCode;
 }
 
@@ -78,8 +80,14 @@ export function compileOwnModule(
     usedImports: [...shape.imports.keys()].filter(
       (variable) => uses.has(variable) && !variables.has(variable),
     ),
+    usesThis: usesThis(file),
     script: toScript({ ...compiled, text: finishCompiled(compiled.text) }),
   };
+}
+
+function usesThis(node: ts.Node): boolean {
+  if (ts.isClassLike(node)) return false;
+  return node.kind === ts.SyntaxKind.ThisKeyword || (ts.forEachChild(node, usesThis) ?? false);
 }
 
 /** Reads JavaScript as TypeScript, in which an assignment to a property never counts as a declaration. */

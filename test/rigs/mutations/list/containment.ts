@@ -164,7 +164,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     find: "if (statement.kind !== 'function') this.#forgetChanged();",
     replace: '',
     test: 'test/project/differential/written.slow.test.ts',
-    title: 'set and deleted again',
+    title: 'statements',
   },
   {
     name: 'a release that cannot load is written',

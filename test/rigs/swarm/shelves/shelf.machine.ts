@@ -16,7 +16,7 @@ export interface ShelfEntry {
   readonly value: { readonly release: number; readonly changes: number };
 }
 
-/** Has an index of entities, and one of a table. Each release has other keys in both. */
+/** A class with an index of entities, and one of a table. Each release has other keys in both. */
 export class Shelf extends StateMachine {
   private stock = 0;
   private isDamaged = false;
