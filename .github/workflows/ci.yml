@@ -43,7 +43,7 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm run build
-      - run: npx vitest run --project=fast storage/contract storage/rocks-database storage/windows rows/row-store
+      - run: npx vitest run --project=fast --project=faults storage/contract storage/rocks-database storage/windows rows/row-store
       - run: node test/rigs/stacks/windows/projects.mjs "${{ runner.temp }}/starters"
       - run: node test/rigs/stacks/windows/journey.mjs "${{ runner.temp }}/starters"
       - uses: actions/upload-artifact@v4

@@ -30,7 +30,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'guide/users.md: act-as.ts': [PACKED, 'act-as.ts'],
   'reference/permissions.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
-    '../../packages/decoraft/test/rpc/security.test.ts',
+    '../../packages/decoraft/test/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
   ],
   "operations/erase.md: import { ClusterAdmin } from 'decoraft/server';": [

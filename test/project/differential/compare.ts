@@ -4,7 +4,7 @@ import { checkProgram, findRealm, loadProgram, runPure } from 'decoraft/internal
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
-import { ts } from 'ts-morph';
+import ts from 'typescript';
 import { type Files, Project } from '../project.js';
 import { toReleased } from '../released-function.js';
 

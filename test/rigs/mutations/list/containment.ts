@@ -2,7 +2,7 @@ import type { Mutation } from '../mutation.js';
 
 const HOST = 'packages/decoraft/src/host';
 const STATE_MACHINE = 'packages/decoraft/src/state-machine';
-const test = 'test/host/containment/scenarios.test.ts';
+const test = 'test/host/containment/scenarios.slow.test.ts';
 
 export const CONTAINMENT: readonly Mutation[] = [
   {

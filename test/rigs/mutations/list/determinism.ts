@@ -73,7 +73,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'an entry is applied twice after a restart',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C46',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',

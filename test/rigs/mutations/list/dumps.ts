@@ -44,7 +44,7 @@ export const DUMPS: readonly Mutation[] = [
     file: `${SOURCE}/state-machine/features/operator/imports.ts`,
     find: 'checkImportedData(table, key, data);',
     replace: 'void table;',
-    test: 'test/semantics/semantics.test.ts',
+    test: 'test/semantics/semantics.slow.test.ts',
     title: 'to the known hash',
   },
   {

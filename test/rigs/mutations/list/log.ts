@@ -131,7 +131,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an entry above the message limit of a follower is sent in one piece',
-    test: 'test/state-machine/commands/message-limits.test.ts',
+    test: 'test/state-machine/commands/message-limits.slow.test.ts',
     point: 'C19',
     focus: 'limits',
     file: 'packages/decoraft/src/host/peers/large-appends.ts',

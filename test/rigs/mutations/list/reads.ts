@@ -1,40 +1,40 @@
 import type { Mutation } from '../mutation.js';
 
-const BAD_DISK = 'test/host/reads/bad-disk.test.ts';
+const BAD_DISK = 'test/host/reads/bad-disk.slow.test.ts';
 
 /** Reads and leases: C35 to C38. */
 export const READS: readonly Mutation[] = [
   {
     name: 'slices: work runs without a break',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/work-scheduler.ts',
     find: 'SLICE_MS = 4',
     replace: 'SLICE_MS = Infinity',
   },
   {
     name: 'slices: no call is refused',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/work-scheduler.ts',
     find: 'MAX_WAIT_MS = 1_000',
     replace: 'MAX_WAIT_MS = Infinity',
   },
   {
     name: 'slices: all connections share one queue',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/query-service.ts',
     find: '?? call.connection.id',
     replace: '?? 0',
   },
   {
     name: 'slices: work after an await is not counted',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/work-scheduler.ts',
     find: 'if (this.#startMs === undefined) return;',
     replace: 'if (this.totalMs >= 0) return;',
   },
   {
     name: 'slices: any number of handlers awaits I/O',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/await-window.ts',
     find: 'FIRST_LIMIT = 12',
     replace: 'FIRST_LIMIT = Infinity',
@@ -48,42 +48,42 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'slices: trials run without a break',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/command-checks.ts',
     find: 'at > 0 && clock.monotonicMs() > untilMs',
     replace: 'at < 0 && clock.monotonicMs() > untilMs',
   },
   {
     name: 'slices: a refused live query ends its stream',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/live-stream.ts',
     find: 'return isBusy ?',
     replace: 'return isBusy && number < 0 ?',
   },
   {
     name: 'slices: a cancelled request starts',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/server/dispatcher.ts',
     find: 'this.#waiting.remove(requestId);',
     replace: '',
   },
   {
     name: 'slices: slow commands fill the log',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/log-budget.ts',
     find: 'BUDGET_MS = 200',
     replace: 'BUDGET_MS = Infinity',
   },
   {
     name: 'slices: a batch is checked in one piece',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/rpc/work-scheduler.ts',
     find: 'LONG_SLICE_MS = 20',
     replace: 'LONG_SLICE_MS = Infinity',
   },
   {
     name: 'slices: all refused queries are repeated at once',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/client/reads/query-executor.ts',
     find: 'MAX_REPEATS = 16',
     replace: 'MAX_REPEATS = Infinity',
@@ -97,14 +97,14 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'slices: a first burst enters the log whole',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/log-budget.ts',
     find: 'UNKNOWN_MS = 1',
     replace: 'UNKNOWN_MS = 0',
   },
   {
     name: 'slices: no HTTP request is refused',
-    test: 'test/host/overload/turns.test.ts',
+    test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/http/call-window.ts',
     find: 'FIRST_CALLS = 32',
     replace: 'FIRST_CALLS = Infinity',

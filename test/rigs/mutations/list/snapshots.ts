@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'installing a snapshot keeps conflicting entries',
-    test: 'packages/decoraft/test/storage/contract.test.ts',
+    test: 'packages/decoraft/test/storage/contract.slow.test.ts',
     point: 'C29',
     focus: 'snapshots',
     file: 'packages/decoraft/src/storage/log/log-change.ts',
@@ -42,7 +42,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'sessions are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -51,7 +51,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'cached replies are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -60,7 +60,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'subscriptions are not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -69,7 +69,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'log time is not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -78,7 +78,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'machines are not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -115,7 +115,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'pending events are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'events',
     file: 'packages/decoraft/src/state-machine/replica/events/subscriptions.ts',

@@ -6,7 +6,7 @@ const SPLIT = 'packages/decoraft/src/state-machine/features/split';
 export const SPLITS: readonly Mutation[] = [
   {
     name: 'a restore finds no placement table while an earlier release of Decoraft is active',
-    test: 'test/semantics/semantics.test.ts',
+    test: 'test/semantics/semantics.slow.test.ts',
     title: 'starts a node that has the recorded state',
     file: 'packages/decoraft/src/replay/relations.ts',
     find: '?.active.instance as',
@@ -32,7 +32,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the child serves before the hand-over',
-    test: 'test/state-machine/split/clients.test.ts',
+    test: 'test/state-machine/split/clients.slow.test.ts',
     point: 'C39',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
@@ -119,7 +119,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the end of a session does not reach the children',
-    test: 'test/state-machine/split/clients.test.ts',
+    test: 'test/state-machine/split/clients.slow.test.ts',
     point: 'C40',
     focus: 'splits',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',

@@ -266,7 +266,7 @@ export const USERS: readonly Mutation[] = [
   },
   {
     name: 'slow hosts: a timer keeps the shortened limit',
-    test: 'test/host/containment/scenarios.test.ts',
+    test: 'test/host/containment/scenarios.slow.test.ts',
     file: 'packages/decoraft/src/host/containment/containment.ts',
     find: 'call.hasFullLimit ?',
     replace: 'false ?',
@@ -308,7 +308,7 @@ export const USERS: readonly Mutation[] = [
   },
   {
     name: 'a provider grants the roles of the cluster',
-    test: 'packages/decoraft/test/rpc/security.test.ts',
+    test: 'packages/decoraft/test/rpc/security.slow.test.ts',
     file: 'packages/decoraft/src/rpc/security/role-claims.ts',
     find: '!isReserved(name)',
     replace: "!isReserved('')",
@@ -343,7 +343,7 @@ export const USERS: readonly Mutation[] = [
   },
   {
     name: 'quotas: a measurement misses deletions',
-    test: 'test/rpc/security/ledger.test.ts',
+    test: 'test/rpc/security/ledger.slow.test.ts',
     file: 'packages/decoraft/src/state-machine/fields/undo-log.ts',
     find: 'this.#applyChanges(copy);',
     replace: '',

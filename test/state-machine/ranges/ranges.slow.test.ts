@@ -189,7 +189,7 @@ describe('a range', () => {
     expect([finished, cancelled].map(findProgress)).toEqual([undefined, { state: 'cancelled', reached: 0 }]);
   });
 
-  it('takes the same steps after each restore from a snapshot', { tags: 'slow' }, () => {
+  it('takes the same steps after each restore from a snapshot', () => {
     const drives = [new Drive(), new Drive()] as const;
     for (const drive of drives) {
       fillTree(drive);
@@ -230,7 +230,7 @@ describe('an erasure removes a key from the cursor', () => {
     expect(drive.countStamps(keys)).toEqual({ '': 1, x: 99 });
   });
 
-  it('of a failed range', { tags: 'slow' }, () => {
+  it('of a failed range', () => {
     const { drive, keys } = begin(400);
     drive.restart(ReversedFolder);
     drive.settle();
@@ -241,7 +241,7 @@ describe('an erasure removes a key from the cursor', () => {
   });
 });
 
-describe('a cascade', { tags: 'slow' }, () => {
+describe('a cascade', () => {
   it('deletes more children than one command may change, in testMachine', () => {
     const folders = testMachine(entities(Folder), { name: 'folders' });
     for (let at = 0; at < 250; at++) folders.get(`card ${at}`).place('board', [at]);
@@ -290,7 +290,7 @@ describe('a cascade', { tags: 'slow' }, () => {
   });
 });
 
-describe('a hostile user', { tags: 'slow' }, () => {
+describe('a hostile user', () => {
   it('cannot multiply ranges beyond its quota, nor starve the range of another user', () => {
     const drive = new Drive();
     const keys = drive.fill('a', 400);
@@ -328,7 +328,7 @@ describe('a hostile user', { tags: 'slow' }, () => {
   });
 });
 
-describe('in a split group', { tags: 'slow' }, () => {
+describe('in a split group', () => {
   it('a range continues in each new part, and later ranges reach all parts', () => {
     const { drive, keys } = begin(200);
     drive.split();

@@ -156,7 +156,7 @@ it('live queries pass interceptors, and a signal ends only its own loop', async 
   expect(users.live.get('b').getSnapshot()).toEqual({ status: 'live', value: '1' });
 });
 
-it('a live query follows changes of its permission and of the token', { tags: 'slow' }, async () => {
+it('a live query follows changes of its permission and of the token', async () => {
   const secret = createSecret();
   let isAllowed = true;
   let roles = ['reader'];
@@ -196,34 +196,30 @@ it('a live query follows changes of its permission and of the token', { tags: 's
   await expect.poll(getResult).toBe('PermissionDenied');
 });
 
-it(
-  'a live query fails and drops its value when a token expires that cannot be renewed',
-  { tags: 'slow' },
-  async () => {
-    const secret = createSecret();
-    let isExpiring = false;
-    // Without a pin, the token reaches this function. It expires only after the first value has arrived.
-    const auth = () => ({
-      id: 'ada',
-      roles: ['decoraft:backend'],
-      expiresAtMs: isExpiring ? 0 : Date.now() + 2_000,
-    });
-    const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), logger: noopLogger };
-    const { address } = later(
-      await startNode({ ...options, secret, auth, machines: { users: new KeyValue() } }),
-    );
-    await new KeyValueClient(later(await connect([address], { secret })), 'users').set('a', '1');
-    const query = new KeyValueClient(
-      later(await connect([`ws://${address}`], { token: 'fixed' })),
-      'users',
-    ).live.get('a');
-    collect(query);
-    await expect.poll(() => query.current).toBe('1');
-    isExpiring = true;
-    await expect.poll(() => query.getSnapshot().error?.code).toBe('Unauthenticated');
-    expect(query.current).toBeUndefined();
-  },
-);
+it('a live query fails and drops its value when a token expires that cannot be renewed', async () => {
+  const secret = createSecret();
+  let isExpiring = false;
+  // Without a pin, the token reaches this function. It expires only after the first value has arrived.
+  const auth = () => ({
+    id: 'ada',
+    roles: ['decoraft:backend'],
+    expiresAtMs: isExpiring ? 0 : Date.now() + 2_000,
+  });
+  const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), logger: noopLogger };
+  const { address } = later(
+    await startNode({ ...options, secret, auth, machines: { users: new KeyValue() } }),
+  );
+  await new KeyValueClient(later(await connect([address], { secret })), 'users').set('a', '1');
+  const query = new KeyValueClient(
+    later(await connect([`ws://${address}`], { token: 'fixed' })),
+    'users',
+  ).live.get('a');
+  collect(query);
+  await expect.poll(() => query.current).toBe('1');
+  isExpiring = true;
+  await expect.poll(() => query.getSnapshot().error?.code).toBe('Unauthenticated');
+  expect(query.current).toBeUndefined();
+});
 
 it('a lagging node sends no older value, and updates its live queries when it installs a snapshot', async () => {
   let blocked = '';

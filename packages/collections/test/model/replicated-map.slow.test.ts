@@ -368,30 +368,26 @@ describe('a replicated map', () => {
       log.takeNotifications();
     });
 
-    it(
-      'hides all of them at once and removes 2,000 per entry, even if restored in between',
-      { tags: 'slow' },
-      () => {
-        const removed: number[] = [];
-        log.wait(100);
-        for (let entry = 0; entry < 5; entry++) {
-          log.pass(entry === 1 ? 0 : 25);
-          expect([log.query('size'), log.query('has', key(4_999)), log.query('get', key(4_999))]).toEqual([
-            1,
-            false,
-            undefined,
-          ]);
-          expect(log.query('keysPage')).toEqual({ keys: ['kept'] });
-          removed.push(log.takeNotifications().length);
-          if (entry === 0) log.join();
-        }
-        expect(removed).toEqual([2_000, 0, 2_000, 1_000, 0]);
-        expect(log.timers).toBe(0);
-        log.assertAgreement();
-      },
-    );
+    it('hides all of them at once and removes 2,000 per entry, even if restored in between', () => {
+      const removed: number[] = [];
+      log.wait(100);
+      for (let entry = 0; entry < 5; entry++) {
+        log.pass(entry === 1 ? 0 : 25);
+        expect([log.query('size'), log.query('has', key(4_999)), log.query('get', key(4_999))]).toEqual([
+          1,
+          false,
+          undefined,
+        ]);
+        expect(log.query('keysPage')).toEqual({ keys: ['kept'] });
+        removed.push(log.takeNotifications().length);
+        if (entry === 0) log.join();
+      }
+      expect(removed).toEqual([2_000, 0, 2_000, 1_000, 0]);
+      expect(log.timers).toBe(0);
+      log.assertAgreement();
+    });
 
-    it('publishes the expiry of an entry before it is set again', { tags: 'slow' }, () => {
+    it('publishes the expiry of an entry before it is set again', () => {
       log.pass(100);
       log.takeNotifications();
       expect(log.command(session, 'setIfVersion', key(4_999), 0, 'new')).toBeGreaterThan(0);

@@ -523,7 +523,7 @@ describe('hostile clients', () => {
     expect(log().match(/MASK must be set/g)).toHaveLength(1);
   });
 
-  it('cannot block the listener with 1,000 half-open handshakes', { tags: 'slow' }, async () => {
+  it('cannot block the listener with 1,000 half-open handshakes', async () => {
     const { address, clock } = await serve({
       limits: { ...limits, helloTimeoutMs: 60_000, maxConnections: 200 },
     });
