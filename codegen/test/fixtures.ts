@@ -78,11 +78,11 @@ function getOutcome(files: readonly GeneratedFile[], directory: string): Outcome
 
 /**
  * The claims of a run form one application. Its file lies above all of them, and it adds a hash to the key of a
- * class whose name is taken. Returns the text that the claim would have alone.
+ * class whose name is taken. Removes both, so that the text does not depend on the other claims.
  */
 function isolate(text: string): string {
   return text
-    .replace("'../../generated/application.release.", "'./application.release.")
+    .replace(/^import \{ application \} from .*\n/m, '')
     .replace(/(\.getFacts\('[^' ]+) [\da-f]+'/, "$1'");
 }
 

@@ -3,9 +3,9 @@ import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { Project } from '../project/project.js';
 import { freePeers } from '../support/node-process.js';
+import { SourceCounter } from '../support/source-counter.js';
 
 it('`decoraft status` fails until a snapshot succeeds', async () => {
   const project = new Project({});
@@ -15,7 +15,7 @@ it('`decoraft status` fails until a snapshot succeeds', async () => {
     vi.unstubAllEnvs();
     project.remove();
   });
-  const counter = new Counter();
+  const counter = new SourceCounter();
   const options = { id: 'a', peers, dataDir: project.path('data'), logger: noopLogger, handleSignals: false };
   await using node = await startNode({ ...options, machines: { counter } });
   await using client = await connect([peers['a']!]);
