@@ -109,7 +109,10 @@ export class Linker {
   }
 }
 
-/** Functions in CommonJS often call each other through `this`. Those of a package with ES modules do not. */
+/**
+ * Whether a function of this module may use `this`. Functions in CommonJS often call each other that way. A package
+ * with ES modules is assumed not to, so that the bundler can still drop its unused exports.
+ */
 function mayUseThis(target: Target | undefined): boolean {
   if (target?.kind === 'library') return !isEsModule(readText(target.path));
   return target?.kind === 'own' && target.module.usesThis;

@@ -267,7 +267,8 @@ function isStandardContext(value: unknown): value is StandardContext {
 }
 
 function addTag(target: object, tag: MemberTag): void {
-  // A call of a release applies a decorator of the user again, which may call one of ours.
+  // In a release, each call may apply a user's decorator again, and that decorator may call `@cmd` or `@qry`. The
+  // class is frozen by then, and already has its tags.
   if (Object.isFrozen(target)) return;
   const own = ownTags(target);
   Reflect.defineMetadata(TAGS, [...own, tag], target);

@@ -35,7 +35,7 @@ export class Statement {
   readonly assigned = new Set<Variable>();
   /** Whether it has run a statement such as `dayjs.extend(utc)`, perhaps within a function. */
   hasEffects: boolean;
-  /** Has the stack of its first read of the clock, and of its first random number. */
+  /** Errors whose stacks show where the statement first read the clock, and where it first drew a random number. */
   readonly reads: Partial<Record<ProbedInput, Error>> = {};
   declaresMachine = false;
   /** Set for a member: the statement within which it has run. */

@@ -36,7 +36,7 @@ export interface PackageUse {
 
 /** Supplies the top-level values of a command and its nested calls, in place of empty ones. */
 export interface SlotLender {
-  /** @param sources Those of the code that receives the slot. */
+  /** @param sources The clock and the random numbers of the code that receives the slot. */
   lendSlot(realm: object, sources: Sources): ScopeSlot;
 }
 
