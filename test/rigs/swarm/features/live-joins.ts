@@ -97,7 +97,7 @@ class Oracle {
       const result = watch(query, onChange, checkAccess);
       const principal = checkAccess?.principal;
       if (query.machine !== CARDS || !principal) return result;
-      this.#report(() => checkFresh(replica, query, principal, result.outcome));
+      this.#report(replica, () => checkFresh(replica, query, principal, result.outcome));
       this.#confirmed.add(
         describeResult(principal, decodeValue(query.args), describeOutcome(result.outcome)),
       );
@@ -111,7 +111,7 @@ class Oracle {
       const node = groupStatus.servingNode;
       if (!machines.has('cards') || !node || node.snapshots.whenRestored() || !replica.split.isReady)
         continue;
-      this.#report(() => this.#audiences.get(replica)?.step());
+      this.#report(replica, () => this.#audiences.get(replica)?.step());
     }
   }
 
@@ -124,10 +124,12 @@ class Oracle {
       );
   }
 
-  #report(assert: () => void): void {
+  #report(replica: Replica, assert: () => void): void {
     try {
       assert();
     } catch (thrown) {
+      // The oracle bypasses the node, so it also reaches a replica that has closed, or whose disk has failed.
+      if (!replica.rows.isReadable && hasCode(thrown, 'Unavailable')) return;
       this.#run.fail(thrown);
     }
   }

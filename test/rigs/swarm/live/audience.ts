@@ -27,8 +27,6 @@ export function checkFresh(
 ): void {
   const fresh = replica.query(call, admit(principal));
   if (areEqualOutcomes(live, fresh)) return;
-  // A node that has stopped, or whose disk has failed, has no result to compare with.
-  if (fresh.kind === 'error' && fresh.code === 'Unavailable') return;
   const query = `${JSON.stringify(principal)} watches ${JSON.stringify(decodeValue(call.args))}`;
   const finding = `${query}\n live: ${describeOutcome(live)}\nfresh: ${describeOutcome(fresh)}`;
   throw createViolation('live-results-are-fresh', `at entry ${replica.appliedIndex}, ${finding}`);
