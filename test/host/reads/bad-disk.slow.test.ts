@@ -1,11 +1,9 @@
 /** The node `a` cannot read its rows any more. That is never the result of a call: another node has one. */
 import { type AccessRule, ref } from 'decoraft';
 import { type Cluster, createLiveList, DecoraftError, type LiveQuery } from 'decoraft/client';
-import { defineOperations } from 'decoraft/generated/server';
 import type { Clock } from 'decoraft/internal/base';
 import { MemoryDatabase } from 'decoraft/internal/rows';
 import type { Dialer } from 'decoraft/internal/rpc';
-import { getDefinition } from 'decoraft/internal/state-machine';
 import { memoryStorage, type NodeDescription, type Storage } from 'decoraft/parts';
 import { createSecret, entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
@@ -16,6 +14,7 @@ import { Club, Memo, Payslip, Porter } from '../../state-machine/access/generate
 import { PorterClient } from '../../state-machine/access/generated/porter.client.js';
 import { ChatClient } from '../../state-machine/tables/generated/chat.client.js';
 import { Chat } from '../../state-machine/tables/generated/operations.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** Hides the error of the disk in both ways. */
@@ -36,13 +35,13 @@ class CarelessChat extends Chat {
     }
   }
 }
-defineOperations(CarelessChat, getDefinition(Chat).table);
+defineUncompiled(CarelessChat);
 
 /** Its rule looks for a missing entity, which always takes a read of the disk. */
 class ClubOfAuthors extends Club {
   static override readonly access: AccessRule<Club> = () => !ref.exists(Memo, 'memos', 'ban');
 }
-defineOperations(ClubOfAuthors, getDefinition(Club).table);
+defineUncompiled(ClubOfAuthors);
 
 /** A storage in memory whose rows cannot be read once it is broken. */
 class BreakableDisk implements Storage {

@@ -3,12 +3,13 @@ import { type AccessRule, ref } from 'decoraft';
 import { noopLogger, type Principal, VirtualClock } from 'decoraft/internal/base';
 import { type Call, decodeEventRecords, machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { defineOperations, getDefinition, Replica } from 'decoraft/internal/state-machine';
+import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
 import { EventDelivery } from '../../../packages/decoraft/src/host/node/event-delivery.js';
 import { WorkScheduler } from '../../../packages/decoraft/src/rpc/work-scheduler.js';
 import { createCall, GroupLog } from '../split/group-log.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { Dossier, Roster } from './generated/operations.js';
 
 const ADA = { id: 'ada', roles: ['guest'] };
@@ -27,7 +28,7 @@ async function start(subscriber = ADA) {
   class Guarded extends Dossier {
     static override readonly access = rule;
   }
-  defineOperations(Guarded, getDefinition(Dossier).table);
+  defineUncompiled(Guarded);
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register('dossiers', entities(Guarded));
   replica.register('rosters', entities(Roster));

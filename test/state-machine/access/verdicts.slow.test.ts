@@ -1,12 +1,11 @@
 /** A user receives the same verdict, whichever way its call takes. */
 import { type AccessRule, ref, type StateMachine } from 'decoraft';
 import type { DecoraftError } from 'decoraft/client';
-import { defineOperations } from 'decoraft/generated/server';
-import { getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { createRequest, STREAM } from '../../http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { collect } from '../../support/streams.js';
 import { DossierClient } from './generated/dossier.client.js';
 import { Dossier, Payslip, Porter, Roster } from './generated/operations.js';
@@ -146,7 +145,7 @@ function createMachines() {
       static override readonly access = access;
       static override readonly roles = roles;
     }
-    defineOperations(Guarded, getDefinition(Dossier).table);
+    defineUncompiled(Guarded);
     return [name, entities(Guarded, { cacheBytes: 0 })] as const;
   });
   const others = { payslips: entities(Payslip), porter: new Porter(), rosters: entities(Roster) };
