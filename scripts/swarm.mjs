@@ -32,6 +32,8 @@ function startWorker() {
   // Ctrl+C signals every process of the terminal; the parent stops the workers.
   process.on('SIGINT', () => undefined);
   process.on('disconnect', () => process.exit(0));
+  // Clients without a logger print each gap and each ended subscription, and the faults cause thousands.
+  console.warn = () => undefined;
   process.on('message', (request) => void runSeed(request));
 }
 
