@@ -56,8 +56,8 @@ export class Linker {
     const origin = this.findExport(file.targets.get(specifier)!, name, route);
     if (!origin || !members) return origin;
     // `utils.format()` passes the namespace as `this`, through which the function may reach any other member.
-    const needsAll = members.some((member) => mayUseThis(this.findExport(origin.target, member)?.target));
-    return needsAll ? origin : { ...origin, members };
+    const owners = new Set(members.map((member) => this.findExport(origin.target, member)?.target));
+    return [...owners].some(mayUseThis) ? origin : { ...origin, members };
   }
 
   #findInStars(file: OwnFile, name: string, route: readonly string[]): Origin | undefined {

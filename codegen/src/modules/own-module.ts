@@ -1,6 +1,7 @@
 /** Compiles one file of the user. The result only depends on the text of that file, and on the options. */
 import { ts } from 'ts-morph';
 import { compileFile, isDecoraft } from '../bundler.js';
+import { makeHelpersConstant } from './compiled-decorators.js';
 import { type ModuleShape, NAMESPACE, readShape } from './module-shape.js';
 import { Rewriter, toValueName, toVariableName, finishCompiled } from './rewriter.js';
 import { type MappedCode, toScript } from './script.js';
@@ -27,9 +28,6 @@ export interface OwnModuleOptions {
 
 const REGISTRATION = /^export const ([^\s:]+)[^=]*=\s*define(?:Operations|Service)\(\s*([^\s,]+)/m;
 
-/** A helper in the output of `tsc`, such as `__decorate`. In a module, `this` is `undefined`. */
-const TSC_HELPER = /^var (__\w+) = \(this && this\.\1\) \|\| function/gm;
-
 /** Returns the code that a release has for the text of a file. */
 export function toModuleText(text: string, path: string): string {
   // In JavaScript, only a computed `__proto__` is an ordinary key.
@@ -37,8 +35,7 @@ export function toModuleText(text: string, path: string): string {
     return `export default ${text.replaceAll(/(?<!\\)"__proto__"(?=\s*:)/g, '[$&]')}`;
   // The compiler of a package may have removed the header of a generated file.
   const [, name, source] = (/\.operations\.\w+$/.test(path) && REGISTRATION.exec(text)) || [];
-  // As a `var`, a helper would tie all statements that use it together, among them the decorators of machines.
-  if (source === undefined) return text.replaceAll(TSC_HELPER, 'const $1 = function');
+  if (source === undefined) return makeHelpersConstant(text);
   // The rest of that file refers to the releases themselves.
   const imported = readShape(parse(text, path)).imports.get(source)!;
   return `export { ${imported.name} as ${name} } from ${JSON.stringify(imported.specifier)};`;

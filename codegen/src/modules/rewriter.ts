@@ -10,6 +10,7 @@
  */
 import { ts } from 'ts-morph';
 import { getName } from '../read/fingerprint/members.js';
+import { listCompiledDecorators } from './compiled-decorators.js';
 import { DEFAULT_VARIABLE, type ModuleShape, NAMESPACE, REQUIRED } from './module-shape.js';
 import {
   findUnit,
@@ -141,8 +142,7 @@ export class Rewriter {
   #emitWrapper(unit: Unit, statement: ts.Statement): readonly [start: string, end: string] {
     const names = listDeclared(unit);
     for (const name of names) this.variables.add(name);
-    // Calls share a function, so none could assign it.
-    const kind = names.some((name) => this.#topLevel.isAssigned(name)) ? 'computed' : readKind(unit);
+    const kind = this.#readKind(unit);
     const isUnnamed =
       names[0] === DEFAULT_VARIABLE && isAnonymous(ts.isExportAssignment(unit) ? unit.expression : unit);
     const values = isUnnamed ? `$$module.nameDefault(${DEFAULT_VARIABLE})` : names.join();
@@ -151,6 +151,18 @@ export class Rewriter {
       `$$module.statement("${kind}", [${names.map(toVariableName).join()}], () => { `,
       `${result} })${isKeptLoaded(statement) ? '.isKept = true' : ''};`,
     ];
+  }
+
+  #readKind(unit: Unit): string {
+    if (this.#onlyTagsMembers(unit)) return 'literal';
+    // Calls share a function, so none could assign it.
+    return listDeclared(unit).some((name) => this.#topLevel.isAssigned(name)) ? 'computed' : readKind(unit);
+  }
+
+  /** Whether a node is the compiled form of decorators, all of which are Decoraft's. */
+  #onlyTagsMembers(node: ts.Node): boolean {
+    const decorators = listCompiledDecorators(node);
+    return decorators.length > 0 && decorators.every((each) => this.#findDecoraftExport(each) !== undefined);
   }
 
   /** Converts the declarations that only work at the top level. */
@@ -262,7 +274,9 @@ export class Rewriter {
     this.#edits.replaceRange(initializer.end, node.end, end);
   }
 
-  #visitStaticBlock({ body }: ts.ClassStaticBlockDeclaration): void {
+  #visitStaticBlock(block: ts.ClassStaticBlockDeclaration): void {
+    const { body } = block;
+    if (this.#onlyTagsMembers(block)) return this.#visit(body);
     this.#edits.wrap(body, '{ $$module.staticBlock(this, () => ', '); }', () => this.#visit(body));
   }
 

@@ -4,8 +4,6 @@ import { isErased } from '../read/fingerprint/bindings.js';
 import { isStatic } from '../read/fingerprint/members.js';
 import { unwrap } from '../read/fingerprint/syntax.js';
 
-/** In a package, such a statement follows a class for each decorator of Decoraft. It sets no library up. */
-const COMPILED_DECORATOR = /^__decorate\w*\(\[\s*(?:cmd|qry|index|signal|workflow)\b/;
 const KEEP_LOADED = /decoraft-keep-loaded: *\S/;
 
 /** Whether the comment before a statement lets all calls share its value, with a reason. */
@@ -46,9 +44,8 @@ export function isConstantStatement(node: ts.Node): node is ts.VariableStatement
   return ts.isVariableStatement(node) && isConstant(node.declarationList);
 }
 
-export function readKind(unit: Unit): 'function' | 'enum' | 'literal' | 'computed' | 'effect' {
+export function readKind(unit: Unit): 'function' | 'enum' | 'computed' | 'effect' {
   if (ts.isEnumDeclaration(unit)) return 'enum';
-  if (COMPILED_DECORATOR.test(unit.getText())) return 'literal';
   if (ts.isVariableStatement(unit) || ts.isImportEqualsDeclaration(unit)) return 'computed';
   const value = findValue(unit);
   if (!value) return 'effect';

@@ -10,7 +10,8 @@ const FRAME_OF_RELEASE = /([^\s(]+:\d+)\)? \[release \d+\]/;
 
 const REPEATED =
   'Each call runs this line again, but all calls share the classes of machines, functions, enums and frozen data, ' +
-  'so it must not change one. Do that in a statement that uses no other top-level object';
+  'so it must not change one. Do that in a statement that uses no other top-level object. If a compiler has ' +
+  'made this line from a decorator, import the TypeScript source of its package';
 
 /**
  * Loads a release, and computes all its top-level values once more, as a call would.

@@ -1,0 +1,31 @@
+/**
+ * A package of machines arrives as JavaScript, in which a compiler has turned the decorators into statements. Those
+ * change the class, which is frozen after loading. So a call must not repeat them, and need not if they only apply
+ * the decorators of Decoraft.
+ */
+import { ts } from 'ts-morph';
+import { listOwnNodes } from './syntax.js';
+
+/** A helper in the output of `tsc`, such as `__decorate`. In a module, `this` is `undefined`. */
+const TSC_HELPER = /^var (__\w+) = \(this && this\.\1\) \|\| function/gm;
+
+/** As a `var`, a helper would tie all statements that use it together. */
+export function makeHelpersConstant(text: string): string {
+  return text.replaceAll(TSC_HELPER, 'const $1 = function');
+}
+
+/** Returns the decorators that a statement or a static block applies, without those of `emitDecoratorMetadata`. */
+export function listCompiledDecorators(node: ts.Node): readonly ts.Expression[] {
+  if (!ts.isExpressionStatement(node) && !ts.isClassStaticBlockDeclaration(node)) return [];
+  return listOwnNodes(node)
+    .filter(ts.isArrayLiteralExpression)
+    .filter(isListOfDecorators)
+    .flatMap(({ elements }) => [...elements])
+    .filter((decorator) => !decorator.getText().startsWith('__metadata('));
+}
+
+/** Legacy decorators become `__decorate([cmd], …)`, and standard ones `_add_decorators = [cmd]`. */
+function isListOfDecorators({ parent }: ts.ArrayLiteralExpression): boolean {
+  if (ts.isCallExpression(parent)) return parent.expression.getText().startsWith('__decorate');
+  return ts.isBinaryExpression(parent) && /^_.+_decorators(?:_\d+)?$/.test(parent.left.getText());
+}
