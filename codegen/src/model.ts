@@ -143,8 +143,15 @@ export interface MigrateModel extends HookModel {
   readonly writes: readonly string[] | undefined;
   /** The tables that `migrateRows` converts; `undefined` unless an object literal names them. */
   readonly tables: readonly string[] | undefined;
-  /** For each of the two: the absolute path of its file, and its offsets there. */
-  readonly ranges: readonly { readonly path: string; readonly start: number; readonly end: number }[];
+  /** Those of the two that the class has. */
+  readonly members: readonly MigrationMember[];
+}
+
+interface MigrationMember extends Pick<MigrateModel, 'from' | 'position'> {
+  /** `migrate` or `migrateRows`. */
+  readonly name: string;
+  /** The absolute path of its file, and its offsets there. */
+  readonly range: { readonly path: string; readonly start: number; readonly end: number };
 }
 
 /** The code that a machine reaches. */

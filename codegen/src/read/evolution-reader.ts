@@ -72,10 +72,11 @@ function readMigrate(
     reads: method ? findReads(method) : new Set(),
     writes: method ? findWrites(method) : [],
     tables: tables && [...tables.keys()],
-    ranges: nodes.map((node) => ({
-      path: node.getSourceFile().getFilePath(),
-      start: node.getStart(),
-      end: node.getEnd(),
+    members: nodes.map((node) => ({
+      name: node.getName(),
+      from: readVersion(node),
+      position: locate(node.getNameNode()),
+      range: { path: node.getSourceFile().getFilePath(), start: node.getStart(), end: node.getEnd() },
     })),
   };
 }

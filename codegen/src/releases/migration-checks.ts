@@ -107,16 +107,19 @@ function* checkHistory({
 function* checkMigrate(build: Build, types: string): Iterable<Finding> {
   const { migrate } = build.model.evolution;
   if (!migrate) return;
-  const { from = Infinity, position } = migrate;
+  const { from = Infinity, members, tables } = migrate;
   const { method } = build.code.migrations?.[from - 1] ?? {};
   if (method === build.model.code.migrate.hash) return;
-  const finding = { code: 'migration-types', position, subject: `${build.name}.migrate` } as const;
+  const { name, position } = members.find((member) => member.from === undefined) ?? members[0]!;
+  const finding = { code: 'migration-types', position, subject: `${build.name}.${name}` } as const;
+  const table = name === 'migrateRows' ? (tables?.[0] ?? 'rows') : undefined;
+  const example = describeMigrate(build, types, table, table !== undefined);
   if (method !== undefined) {
     yield {
       ...finding,
       code: 'migration-edited',
       message: `has changed since its release, but does not run again for data that has left version ${from}`,
-      remedy: `If it has failed, run \`npx decoraft release --repair\`. If it has done its work, delete it. For another conversion, write:${describeMigrate(build, types)}`,
+      remedy: `If it has failed, run \`npx decoraft release --repair\`. If it has done its work, delete it. For another conversion, write:${example}`,
     };
   }
   yield build.releases.length === 0 && !build.draft
@@ -128,7 +131,7 @@ function* checkMigrate(build: Build, types: string): Iterable<Finding> {
     : {
         ...finding,
         message: 'does not have the generated types of the next migration',
-        remedy: `Write:${describeMigrate(build, types)}`,
+        remedy: `Write:${example}`,
       };
 }
 
@@ -181,10 +184,9 @@ export function checkMigrationTypes(
 ): readonly Finding[] {
   const isReleased = releases.at(-1)?.code.fingerprint['migration'] === code.fingerprint['migration'];
   if (isReleased || !code.migrations?.some(({ by }) => by === 'self')) return [];
-  const { position, ranges } = model.evolution.migrate!;
   const { project } = user;
   user.overwrite(types.path, types.text);
-  return ranges.flatMap((range) => {
+  return model.evolution.migrate!.members.flatMap(({ name: member, position, range }) => {
     const file = project.getSourceFileOrThrow(range.path);
     return project
       .getProgram()
@@ -197,7 +199,7 @@ export function checkMigrationTypes(
       .map(({ messageText, start }) => ({
         code: 'migration-types',
         position: { ...position, ...file.getLineAndColumnAtPos(start!) },
-        subject: `${name}.migrate`,
+        subject: `${name}.${member}`,
         message: ts.flattenDiagnosticMessageText(messageText, ' '),
         remedy:
           'Read the fields of the old state, and return values that have the types of the new fields. Generated state types have plain values in place of brands and enums: cast them, as in `old.id as OrderId`.',

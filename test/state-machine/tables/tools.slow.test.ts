@@ -100,7 +100,13 @@ export class Shop extends StateMachine { ${members} @qry ping(): void {} }`,
     expect(await edit(inCents('cents') + migrate, 1)).toContain(
       'migrateRows: RowMigrations<ShopState2, ShopState3>',
     );
-    expect(await edit(inCents('cents') + rows('{ cents: old.prize }'), 1)).toContain('migration-types');
+    expect(await edit(inCents('cents') + rows('{ cents: old.prize }'), 1)).toMatch(
+      /migration-types +Shop\.migrateRows/,
+    );
+    const untypedRows = rows('{ cents: 1 }').replace(/: RowMigrations<.*?>/, '');
+    expect(await edit(inCents('cents') + untypedRows, 1)).toMatch(
+      /Shop\.migrateRows: does not have the generated types[^]*RowMigrations<ShopState2, ShopState3>/,
+    );
     expect(await edit(inCents('Date.now()') + rows('{ cents: Math.random() }'), 1)).toMatch(
       /Date\.now[^]*Math\.random/,
     );
