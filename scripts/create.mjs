@@ -54,6 +54,9 @@ function install(directory) {
   const command = ['npm', 'install', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
   run([...command, '--package-lock-only'], { cwd: directory });
   run([process.execPath, 'scripts/unlock-engine.mjs', directory]);
+  // After the first command, npm takes the packages of an earlier run for current.
+  for (const name of ['decoraft', '@decoraft'])
+    rmSync(join(directory, 'node_modules', name), { recursive: true, force: true });
   run(command, { cwd: directory });
 }
 
