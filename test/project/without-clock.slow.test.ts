@@ -29,6 +29,7 @@ const FAILING = {
     "String(DateTime.fromISO(due, { zone: 'America/New_York' }).hasSame(DateTime.now(), 'day'))",
     CLOCK,
   ],
+  soon: ["String(Math.ceil(DateTime.fromISO(due).diffNow('weeks').weeks) === 1)", CLOCK],
   withoutDay: ['DateTime.fromISO(due.slice(11)).toISO()', CLOCK],
   repeatedHour: ["DateTime.fromISO('2031-10-26T02:30', { zone: 'Europe/Berlin' }).toISO()", CLOCK],
   caught: ["(() => { try { return Date(); } catch { return 'none'; } })()", CLOCK],

@@ -33,6 +33,8 @@ const FURTHER_TIMES_MS = [
 ];
 /** Luxon creates three dates to parse one text in a time zone. */
 const MAX_PROBED_DATES = 3;
+/** An hour and a day before a date, "is it due soon?" is true. */
+const LEAD_TIMES_MS = [3_600_000, 86_400_000];
 const MAX_NOTED_DATES = 64;
 const LARGEST_RANDOM = 1 - 2 ** -53;
 const ZERO_KEY = new Uint8Array(32);
@@ -108,6 +110,8 @@ export function runProbed<Result>(code: ProbedCode<Result>): Result {
     // "Is it due today?" is false at both ends of time. So the clock also visits the dates that the code works with.
     const dates = [...(first.probe.dates ?? [])].filter((timeMs) => second.dates?.has(timeMs));
     for (const timeMs of dates.slice(0, MAX_PROBED_DATES)) compare(code, first, 'clock', timeMs + 1);
+    for (const leadMs of dates.length > 0 ? LEAD_TIMES_MS : [])
+      compare(code, first, 'clock', dates[0]! - leadMs);
     for (const timeMs of code.isRare ? FURTHER_TIMES_MS : []) compare(code, first, 'clock', timeMs);
   }
   if (first.probe.hasDrawn) compare(code, first, 'random');
