@@ -1,9 +1,12 @@
 /** The same promise for the whole way: `decoraft release`, a node, and a client. */
+import { checkProgram } from 'decoraft/internal/state-machine';
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { stopAfter } from '../../../packages/cli/src/release/trial.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { buildProgram, createLibrary, deploy } from '../deployment.js';
 import { Project } from '../project.js';
+import { toReleased } from '../released-function.js';
 
 const TILL = `import { cmd, StateMachine } from 'decoraft';
 import { double } from './tools.js';
@@ -89,7 +92,17 @@ it(
     onTestFinished(() => project.remove());
     expect(await project.decoraft('release', 1)).toMatch(/src\/tools\.ts:4: .*JSON.*could not load/);
     expect(existsSync(project.path('src/releases'))).toBe(false);
+    expect(existsSync(project.path('.decoraft/drafts'))).toBe(true);
     project.replace('src/tools.ts', "'{'", "'{}'");
     expect(await project.decoraft('release')).toContain('Release 1: src/releases/');
   },
 );
+
+it('the check of a release names the line of an endless loop', async () => {
+  const project = new Project({ 'main.ts': 'export let count = 0;\nwhile (count >= 0) count %= 2;' });
+  onTestFinished(() => project.remove());
+  const released = toReleased(project, 'main.ts', 'count');
+  await expect(stopAfter(50, () => checkProgram(released))).rejects.toThrow(
+    'main.ts:2: still running after 50 ms',
+  );
+});

@@ -6,6 +6,7 @@ import {
   type GenerateResult,
   type Generator,
   getApplicationId,
+  keepDraft,
   type KeptCode,
   listUnbuiltIndexes,
   listUnreleased,
@@ -120,7 +121,13 @@ async function release(generator: Generator, terminal: Terminal): Promise<ExitCo
   const changes = listUnreleased(application);
   const indexes = listUnbuiltIndexes(application);
   const code = isReleased ? undefined : freeze(application);
-  if (code) await tryRelease(application, code);
+  try {
+    if (code) await tryRelease(application, code);
+  } catch (thrown) {
+    // The generated files already name the draft.
+    keepDraft(application);
+    throw thrown;
+  }
   const path = code && writeRelease(folder, code);
   removeUnusedParts(folder);
   const exitCode = write(generator.generate(), { ...terminal, print: () => undefined });

@@ -1,9 +1,15 @@
 /** Runs the modules of a release in this process, so that no release is written that a node cannot run. */
 import type { Application, KeptCode } from '@decoraft/codegen';
+import { callGuard } from 'decoraft/internal/base';
 import type { ReleasedProgram } from 'decoraft/internal/state-machine';
 import { createRequire } from 'node:module';
+import { Worker } from 'node:worker_threads';
 
 const DECORAFT = /^decoraft(?:\/|$)/;
+const LOAD_LIMIT_MS = 60_000;
+/** Runs in another thread, because an endless loop blocks the timers of this one. */
+const TIMER = `const { limitMs, signal } = require('node:worker_threads').workerData;
+setTimeout(() => Atomics.store(signal, 0, 1), limitMs);`;
 
 /** @throws Error With the file and line of the first problem. */
 export async function tryRelease({ path }: Application, { manifest, parts }: KeptCode): Promise<void> {
@@ -21,5 +27,25 @@ export async function tryRelease({ path }: Application, { manifest, parts }: Kep
     return { ...(head as ReleasedProgram['modules'][number]), code: body };
   });
   const { classes, number } = manifest;
-  await checkProgram({ version: 1, release: number, modules, classes, externals, origin: path });
+  await stopAfter(LOAD_LIMIT_MS, () =>
+    checkProgram({ version: 1, release: number, modules, classes, externals, origin: path }),
+  );
+}
+
+/** Makes released code throw once the time has passed. Only covers the synchronous part of `run`. */
+export function stopAfter<Result>(limitMs: number, run: () => Result): Result {
+  const outer = { ...callGuard };
+  const signal = new Int32Array(new SharedArrayBuffer(4));
+  const timer = new Worker(TIMER, { eval: true, execArgv: [], workerData: { limitMs, signal } });
+  callGuard.signal = signal;
+  callGuard.stop = () => {
+    callGuard.fault ??= new Error(`still running after ${limitMs} ms; look for an endless loop`);
+    throw callGuard.fault;
+  };
+  try {
+    return run();
+  } finally {
+    Object.assign(callGuard, outer);
+    void timer.terminate();
+  }
 }
