@@ -56,7 +56,7 @@ function checkSpeed(uses: readonly Use[], loadMs: number): readonly Finding[] {
   const more = others.length > 3 ? ` and ${others.length - 3} more` : '';
   const also = others.length > 0 ? `; also in ${others.slice(0, 3).join(', ')}${more}` : '';
   const remedy =
-    'Import a smaller part of it, or check arguments with `@cmd({ input })`. If the package creates no IDs, and no call changes anything in it, write `// decoraft-keep-loaded: <reason>` before its import.';
+    'Import a smaller part of it, such as `lodash/sumBy.js` in place of `lodash`, or check arguments with `@cmd({ input })`. If the package creates no IDs, and no call changes anything in it, write `// decoraft-keep-loaded: <reason>` before its import.';
   return [{ code: 'library-slow', ...place, message: place.message + also, remedy }];
 }
 
