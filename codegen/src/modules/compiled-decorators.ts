@@ -1,7 +1,7 @@
 /**
- * A package of machines arrives as JavaScript, in which a compiler has turned the decorators into statements. Those
- * change the class, which is frozen after loading. So a call must not repeat them, and need not if they only apply
- * the decorators of Decoraft.
+ * A package of machines arrives as JavaScript, in which a compiler has turned the decorators into statements. Such
+ * statements change the class, which is frozen after loading. So a call must not repeat them, and need not if they
+ * only apply the decorators of Decoraft.
  */
 import { ts } from 'ts-morph';
 import { listOwnNodes } from './syntax.js';

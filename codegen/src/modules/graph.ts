@@ -186,12 +186,13 @@ export class Graph {
 
 function readCompilerOptions(tsconfig: string | undefined): OwnModuleOptions['compilerOptions'] {
   const {
+    emitDecoratorMetadata = false,
     experimentalDecorators = false,
     target = ts.ScriptTarget.ES2022,
     useDefineForClassFields = target >= ts.ScriptTarget.ES2022,
     verbatimModuleSyntax = false,
   } = tsconfig === undefined ? {} : getCompilerOptionsFromTsConfig(tsconfig).options;
-  return { experimentalDecorators, useDefineForClassFields, verbatimModuleSyntax };
+  return { emitDecoratorMetadata, experimentalDecorators, useDefineForClassFields, verbatimModuleSyntax };
 }
 
 /** Git may check files out with other line breaks. */

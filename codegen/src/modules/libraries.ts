@@ -5,7 +5,7 @@ import { bundleLibrary } from '../bundler.js';
 import { readStamps } from './cache.js';
 import { findExternal, type GraphOptions, type LibraryEntry, toSourceName } from './graph.js';
 import { NAMESPACE, REQUIRED } from './module-shape.js';
-import { addLines, type MappedCode, toScript } from './script.js';
+import { addLines, type MappedCode, NO_SOURCE, toScript } from './script.js';
 
 export interface Library {
   readonly name: string;
@@ -20,6 +20,9 @@ export interface LibraryOptions extends GraphOptions {
 
 /** These exports need files that their package wrongly declares free of side effects. */
 const NEEDS_ALL_FILES = new Map([['lodash-es', ['chain', 'wrapperLodash', 'lodash']]]);
+
+/** The bundler accepts no `yield` at the top level, so this statement holds its place. */
+const END_OF_ENTRY = /^\$\$endEntry\(\d+\);$/gm;
 
 /** Entries that share a file form one library, because a plugin must find the same copy as the application. */
 export function groupEntries(entries: readonly LibraryEntry[]): readonly (readonly LibraryEntry[])[] {
@@ -53,14 +56,27 @@ export function compileLibrary(entries: readonly LibraryEntry[], options: Librar
       return { required: bundle.required, script: toScript(bundle) };
     },
   );
-  const start = `$$module.library(${JSON.stringify(entries.map((entry) => entry.name))}, () => { const $$exports = [];`;
-  const end = `return $$exports; })${entries.some(({ isKept }) => isKept) ? '.isKept = true' : ''};`;
   return {
     name,
-    script: addLines([start], script, [end]),
+    script: wrapLibrary(entries, script),
     // Other modules are optional ones that the bundler has not found.
     externals: required.flatMap((specifier) => findExternal(specifier, options) ?? []),
   };
+}
+
+/** Turns a bundle into a generator, which pauses after each entry. */
+function wrapLibrary(entries: readonly LibraryEntry[], script: MappedCode): MappedCode {
+  const names = JSON.stringify(entries.map(({ name }) => name));
+  const isKept = entries.some((entry) => entry.isKept);
+  const code = script.code.replaceAll(END_OF_ENTRY, () => 'yield $$listExports();');
+  return addLines([`$$module.libraryInSteps(${names}, ${isKept}, function* () {`], { ...script, code }, [
+    '});',
+  ]);
+}
+
+/** Returns the module that loads a later entry of a library. */
+export function compileImport({ name }: LibraryEntry): MappedCode {
+  return { code: `$$module.importEntry(${JSON.stringify(name)});`, sources: [], lines: NO_SOURCE };
 }
 
 /** Whether the bundler must not rely on `sideEffects: false`, which Node.js ignores. */
@@ -68,21 +84,25 @@ function needsAllFiles({ isBare, name, used }: LibraryEntry): boolean {
   return isBare || (NEEDS_ALL_FILES.get(name) ?? []).some((each) => used.has(each));
 }
 
-/** Emits a module that adds an object to `$$exports` for each entry, with a function for each used export. */
+/** Emits a module that imports the entries. Its `$$listExports` returns a function for each used export of each. */
 function emitEntry(entries: readonly LibraryEntry[]): string {
-  const lines = entries.flatMap(({ path, used }, at) => {
-    const namespace = `$$entry${at}`;
+  // Only an import keeps its position among the other imports.
+  const imports = entries.flatMap(({ path }, at) => [
+    `import * as $$entry${at} from ${JSON.stringify(path)};`,
+    `import "data:text/javascript,$$endEntry(${at})";`,
+  ]);
+  const exports = entries.map(({ path, used }, at) => {
     const emitValue = (name: string): string => {
       if (name === REQUIRED) return `require(${JSON.stringify(path)})`;
-      return name === NAMESPACE ? namespace : `${namespace}[${JSON.stringify(name)}]`;
+      return name === NAMESPACE ? `$$entry${at}` : `$$entry${at}[${JSON.stringify(name)}]`;
     };
     const readers = [...used]
       .toSorted()
       .map((name) => `${JSON.stringify(name)}() { return ${emitValue(name)}; }`);
-    return [
-      `import * as ${namespace} from ${JSON.stringify(path)};`,
-      `$$exports.push({\n${readers.join(',\n')}\n});`,
-    ];
+    return `{\n${readers.join(',\n')}\n}`;
   });
-  return lines.join('\n');
+  // The call never runs, but without it the bundler would drop the function.
+  return [...imports, `function $$listExports() { return [${exports.join()}]; }`, '$$listExports();'].join(
+    '\n',
+  );
 }

@@ -13,6 +13,8 @@ export interface OwnModule extends ModuleShape {
   readonly usedImports: readonly string[];
   /** Whether it has a `this` outside of its classes. */
   readonly usesThis: boolean;
+  /** Whether `tsc` would emit the types of members for decorators other than Decoraft's. */
+  readonly lacksTypeMetadata: boolean;
   /** Lacks the declarations of the variables and imports, which `linker.ts` adds. */
   readonly script: MappedCode;
 }
@@ -22,7 +24,10 @@ export interface OwnModuleOptions {
   readonly name: string;
   readonly isBuiltIn: boolean;
   readonly compilerOptions: Required<
-    Pick<ts.CompilerOptions, 'experimentalDecorators' | 'useDefineForClassFields' | 'verbatimModuleSyntax'>
+    Pick<
+      ts.CompilerOptions,
+      'emitDecoratorMetadata' | 'experimentalDecorators' | 'useDefineForClassFields' | 'verbatimModuleSyntax'
+    >
   >;
 }
 
@@ -82,6 +87,7 @@ export function compileOwnModule(
       (variable) => uses.has(variable) && !variables.has(variable),
     ),
     usesThis: usesThis(file),
+    lacksTypeMetadata: compilerOptions.emitDecoratorMetadata && rewriter.hasForeignDecorators,
     script: toScript({ ...compiled, text: finishCompiled(compiled.text) }),
   };
 }

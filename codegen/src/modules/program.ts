@@ -7,15 +7,18 @@
  * - `graph.ts` follows the imports, and tells the files of the user from libraries.
  * - `own-module.ts` compiles such a file, with `rewriter.ts`. `linker.ts` then connects its imports.
  * - `libraries.ts` bundles each library.
- * - `script.ts` adds the statements of `guards.ts` and `generators.ts` to both, and maps their lines to the sources.
+ * - `script.ts` adds the code of `guards.ts`, `generators.ts` and `global-names.ts` to both, and maps their lines.
  */
 import { readFileSync } from 'node:fs';
 import { findNearest } from '../project.js';
 import { ModuleCache } from './cache.js';
-import { Graph, type OwnFile, type Target } from './graph.js';
-import { compileLibrary, groupEntries } from './libraries.js';
+import { Graph, type LibraryEntry, type OwnFile, type Target } from './graph.js';
+import { compileImport, compileLibrary, groupEntries } from './libraries.js';
 import { Linker } from './linker.js';
 import { addLines, type MappedCode } from './script.js';
+
+/** Compiled packages write such metadata with `__metadata`. */
+const READS_TYPE_METADATA = /(?<!metadata\w*(?:\$\$\.value)?\)?\()"design:(?:type|paramtypes|returntype)"/;
 
 export interface ProgramOptions {
   /** The directory of the lock. */
@@ -57,7 +60,8 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
   const targets = listInOrder(files);
   const linker = new Linker();
   const modules = new Map<Target, ModuleCode>();
-  for (const file of targets.filter((target) => target.kind === 'own')) {
+  const ownFiles = targets.filter((target) => target.kind === 'own');
+  for (const file of ownFiles) {
     const { script } = file.module;
     if (script.code !== '')
       modules.set(file, { name: file.name, ...addLines(linker.emitVariables(file), script, []) });
@@ -66,8 +70,12 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
   const entries = targets.filter((target) => target.kind === 'library');
   const groups = groupEntries(entries.filter(({ isBare, used }) => isBare || used.size > 0));
   const libraries = groups.map((group) => compileLibrary(group, options));
-  // A library loads where the application first imports it.
+  // Each entry loads where the application first imports it.
   for (const [at, { name, script }] of libraries.entries()) modules.set(groups[at]![0]!, { name, ...script });
+  for (const entry of groups.flatMap((group) => group.slice(1)))
+    modules.set(entry, { name: `the import of ${entry.name}`, ...compileImport(entry) });
+  assertSingleCopies(ownFiles, groups.flat());
+  assertNeedsNoTypes(ownFiles, [...modules.values()]);
   return {
     modules: targets.flatMap((target) => modules.get(target) ?? []),
     externals: [
@@ -78,6 +86,27 @@ export function compileProgram(given: ProgramOptions): CompiledProgram {
       return [target.name, name];
     }),
   };
+}
+
+/** A bundle has its own copy of each file, which would not see a change of the application's copy. */
+function assertSingleCopies(files: readonly OwnFile[], entries: readonly LibraryEntry[]): void {
+  for (const { name, path } of files.filter((file) => !file.name.startsWith('node_modules/'))) {
+    const importer = entries.find(({ paths }) => paths.includes(path));
+    if (importer)
+      throw new Error(
+        `${name}: a release would have two copies of this file, because ${importer.name} loads it too. Import it through ${importer.name}, or convert that to TypeScript`,
+      );
+  }
+}
+
+/** A release lacks the types of `emitDecoratorMetadata`. A library such as class-transformer would skip its work. */
+function assertNeedsNoTypes(files: readonly OwnFile[], modules: readonly ModuleCode[]): void {
+  const file = files.find(({ module }) => module.lacksTypeMetadata);
+  const reader = file && modules.find(({ code }) => READS_TYPE_METADATA.test(code));
+  if (reader)
+    throw new Error(
+      `${file.name}: a release does not support emitDecoratorMetadata, whose types ${reader.name} reads. Pass the types to the decorators, and switch that option off in a tsconfig.json next to this file`,
+    );
 }
 
 /** Returns each module after those that it imports, as JavaScript evaluates them. */

@@ -62,6 +62,8 @@ export class Rewriter {
   readonly variables = new Set<string>();
   /** The top-level names that its code uses, each with the members that it reads; `undefined` for any other use. */
   readonly uses = new Map<string, Set<string> | undefined>();
+  /** Whether it has a decorator other than Decoraft's. */
+  hasForeignDecorators = false;
   readonly #file: ts.SourceFile;
   readonly #shape: ModuleShape;
   readonly #isDecoraft: (specifier: string) => boolean;
@@ -291,8 +293,10 @@ export class Rewriter {
   }
 
   #visitDecorator({ expression, parent }: ts.Decorator): void {
-    if (this.#findDecoraftExport(expression) === undefined)
+    if (this.#findDecoraftExport(expression) === undefined) {
+      this.hasForeignDecorators = true;
       return mayBeOfMachine(parent) ? this.#wrapInCall('decorator', expression) : this.#visit(expression);
+    }
     if (!ts.isCallExpression(expression)) return this.#visit(expression);
     this.#visit(expression.expression);
     for (const options of expression.arguments)

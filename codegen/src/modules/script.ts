@@ -2,6 +2,7 @@
 import { ts } from 'ts-morph';
 import type { Output, SourceLine } from '../bundler.js';
 import { planTracking } from './generators.js';
+import { planGlobalNames } from './global-names.js';
 import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
 import { findLeafFunctions } from './tight-loops.js';
 
@@ -22,7 +23,7 @@ interface Line {
 type SourceFinder = Pick<Output, 'findSource'>;
 
 /** The entry of a line without a source. */
-const NO_SOURCE = '-';
+export const NO_SOURCE = '-';
 
 /** @throws Error If the code uses a name that the guards need. */
 export function toScript(output: Output): MappedCode {
@@ -31,7 +32,7 @@ export function toScript(output: Output): MappedCode {
   const unguarded = new Set([...findLeafFunctions(guarded), ...guarded.flatMap(listWrappers)]);
   const guards = planGuards(guarded, unguarded, (node) => isOwnCode(node, output));
   const tracking = planTracking(file.statements);
-  const insertions = [...tracking.ends, ...guards, ...tracking.starts].toSorted(
+  const insertions = [...tracking.ends, ...guards, ...tracking.starts, ...planGlobalNames(file)].toSorted(
     (one, other) => one.position - other.position,
   );
   const omitted = new Set([...findNeedlessNaming(file), ...tracking.omitted]);

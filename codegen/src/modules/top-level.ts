@@ -9,19 +9,7 @@ export class TopLevel {
   readonly #assigned = new Set<string>();
 
   constructor(file: ts.SourceFile) {
-    const host: ts.CompilerHost = {
-      getSourceFile: () => file,
-      fileExists: () => false,
-      readFile: () => undefined,
-      writeFile: () => undefined,
-      getDefaultLibFileName: () => '',
-      getCurrentDirectory: () => '/',
-      getCanonicalFileName: (name) => name,
-      useCaseSensitiveFileNames: () => true,
-      getNewLine: () => '\n',
-    };
-    const options = { noLib: true, noResolve: true, target: ts.ScriptTarget.Latest, types: [] };
-    this.#checker = ts.createProgram([file.fileName], options, host).getTypeChecker();
+    this.#checker = createChecker(file);
     const visit = (node: ts.Node): void => {
       if (ts.isIdentifier(node) && isAssigned(node) && this.findDeclarations(node).length > 0)
         this.#assigned.add(node.text);
@@ -57,6 +45,23 @@ export class TopLevel {
     );
     return symbol?.declarations ?? [];
   }
+}
+
+/** Returns a checker that only resolves the names which this file declares. */
+export function createChecker(file: ts.SourceFile): ts.TypeChecker {
+  const host: ts.CompilerHost = {
+    getSourceFile: () => file,
+    fileExists: () => false,
+    readFile: () => undefined,
+    writeFile: () => undefined,
+    getDefaultLibFileName: () => '',
+    getCurrentDirectory: () => '/',
+    getCanonicalFileName: (name) => name,
+    useCaseSensitiveFileNames: () => true,
+    getNewLine: () => '\n',
+  };
+  const options = { allowJs: true, noLib: true, noResolve: true, target: ts.ScriptTarget.Latest, types: [] };
+  return ts.createProgram([file.fileName], options, host).getTypeChecker();
 }
 
 /** Like `isErased`, and includes a namespace of types. */

@@ -15,6 +15,7 @@ export interface Program {
   /** Each is one call. Node.js loads `main.ts` again for each, but no other file. */
   readonly expressions: readonly string[];
   readonly hasStandardDecorators?: boolean;
+  readonly emitDecoratorMetadata?: boolean;
   /** A part of the message with which `decoraft release` must refuse it. */
   readonly refusal?: string | undefined;
 }
@@ -42,7 +43,8 @@ console.log(JSON.stringify(results));`;
 
 /**
  * Reads a file of this folder. `## title` starts a program, `-- name` another file of it, and `=> code` is an
- * expression. `!! text` is the expected refusal. A title that starts with `standard` selects standard decorators.
+ * expression. `!! text` is the expected refusal. A title that starts with `standard` selects standard decorators,
+ * and `typed:` selects `emitDecoratorMetadata`.
  */
 export function readPrograms(name: string): readonly Program[] {
   const texts = readFileSync(new URL(name, import.meta.url), 'utf8').split(/^## /m);
@@ -57,6 +59,7 @@ export function readPrograms(name: string): readonly Program[] {
       files: Object.fromEntries(Array.from(sections, ([, file, source]) => [file, source])),
       expressions: listMarked('=> '),
       hasStandardDecorators: title.startsWith('standard'),
+      emitDecoratorMetadata: title.startsWith('typed:'),
       refusal: listMarked('!! ')[0],
     };
   });
@@ -104,19 +107,23 @@ export class Comparison {
     this.#project.remove();
   }
 
-  #write({ expressions, files, hasStandardDecorators = false }: Program, folder: number): void {
+  #write(
+    { emitDecoratorMetadata = false, expressions, files, hasStandardDecorators = false }: Program,
+    folder: number,
+  ): void {
     const experimentalDecorators = !hasStandardDecorators;
     const cases = expressions.map((expression, at) => `case ${at}: return ${expression};`);
     const main = `${files['main.ts']}\nexport function calls(at: number) { switch (at) { ${cases.join('\n')} } }`;
     this.#project.write({
       [`src/${folder}/entry.ts`]: ENTRY,
       [`src/${folder}/tsconfig.json`]: JSON.stringify({
-        compilerOptions: { target: 'es2022', experimentalDecorators },
+        compilerOptions: { target: 'es2022', emitDecoratorMetadata, experimentalDecorators },
       }),
     });
     const compilerOptions = {
       target: ts.ScriptTarget.ES2022,
       module: ts.ModuleKind.ESNext,
+      emitDecoratorMetadata,
       experimentalDecorators,
     };
     for (const [name, text] of Object.entries({ ...files, 'main.ts': main })) {

@@ -7,7 +7,7 @@ export interface Contents {
   readonly parts: readonly unknown[];
   /** The objects that were opened for these. */
   readonly objects: readonly object[];
-  /** Whether {@link freezeContents} protects all of it. A function or an instance may have hidden state. */
+  /** Whether {@link freezeAll} protects all of it. A function or an instance may have hidden state. */
   readonly isFreezable: boolean;
 }
 
@@ -22,7 +22,7 @@ const CHANGING_METHODS = ['add', 'set', 'delete', 'clear', 'getOrInsert', 'getOr
 
 export const isPrimitive = (value: unknown): boolean => !isReference(value);
 
-function isContainer(value: unknown): value is object {
+export function isContainer(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false;
   return CONTAINER_PROTOTYPES.has(Reflect.getPrototypeOf(value));
 }
@@ -44,10 +44,9 @@ export function isPlainFunction(value: unknown): value is Function {
   );
 }
 
-/** @param opened Objects whose properties count although they are not plain, such as a class. */
-export function readContents(values: readonly unknown[], opened: readonly object[] = []): Contents {
+export function readContents(values: readonly unknown[]): Contents {
   const parts = [...values];
-  const objects = new Set([...values.filter(isContainer), ...opened]);
+  const objects = new Set(values.filter(isContainer));
   for (const object of objects)
     for (const part of listParts(object)) {
       parts.push(part);
@@ -57,10 +56,11 @@ export function readContents(values: readonly unknown[], opened: readonly object
   return { parts, objects: [...objects], isFreezable };
 }
 
-function listParts(object: object): readonly unknown[] {
+export function listParts(object: object): readonly unknown[] {
   const parts = isCollection(object) ? [...object.entries()].flat() : [];
   for (const key of Reflect.ownKeys(object)) {
     const { get, set, value } = Reflect.getOwnPropertyDescriptor(object, key)!;
+    if (value === refuseChange) continue;
     if (!Array.isArray(object)) parts.push(key);
     parts.push(get ?? set ?? value);
   }
@@ -93,27 +93,18 @@ export function freezeShallowly(value: object): void {
   if (typeof value === 'function') Object.seal(value.prototype);
 }
 
-/** Freezes a class with its methods, and with the data that decorators have attached to it. */
-export function freezeMachineClass(type: Function): void {
-  const metadata: unknown = Reflect.get(
-    type,
-    Reflect.get(Symbol, 'metadata') ?? Symbol.for('Symbol.metadata'),
-  );
-  freezeContents(readContents([], [type, type.prototype, metadata].filter(isReference)));
-}
-
-/** Freezes the objects of a value, and the functions in them. */
-export function freezeContents({ objects, parts }: Contents): void {
-  for (const object of objects.filter(isCollection))
-    for (const name of CHANGING_METHODS)
+/** Also protects a Map or Set, unlike `Object.freeze`. */
+export function freezeAll(objects: Iterable<object>): void {
+  for (const object of objects) {
+    for (const name of isCollection(object) ? CHANGING_METHODS : [])
       if (name in object) Reflect.defineProperty(object, name, { value: refuseChange });
-  for (const object of [...objects, ...parts.filter((part) => typeof part === 'function')])
     freezeConstant(object);
+  }
 }
 
 function refuseChange(): never {
   throw new TypeError(
-    'a large Map or Set at the top level of a module is a constant; change a copy, or a field',
+    'a large top-level Map or Set, or one on the class of a machine, is a constant; change a copy, or a field',
   );
 }
 
@@ -125,4 +116,8 @@ function isCollection(object: object): object is Map<unknown, unknown> | Set<unk
     // `Object.create(Map.prototype)` only looks like a Map.
     return false;
   }
+}
+
+export function areIdentical(one: readonly unknown[], other: readonly unknown[]): boolean {
+  return one.length === other.length && one.every((part, at) => Object.is(part, other[at]));
 }

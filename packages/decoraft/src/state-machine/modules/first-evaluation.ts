@@ -4,7 +4,14 @@
  */
 import { areAlike, createProbeError, type ProbedInput } from '../realm/probes.js';
 import type { Sources } from '../realm/sources.js';
-import { isImmutable, isMachineClass, isPlainFunction, listProperties } from './contents.js';
+import {
+  areIdentical,
+  isImmutable,
+  isMachineClass,
+  isPlainFunction,
+  isPrimitive,
+  listProperties,
+} from './contents.js';
 import type { Statement, Values, Variable } from './variables.js';
 
 /**
@@ -70,7 +77,7 @@ export class FirstEvaluation implements Values {
     } finally {
       this.#running = outer;
     }
-    if (statement.kind !== 'function') this.#forgetChanged();
+    if (statement.kind !== 'function') this.#forgetChanged(statement);
     statement.declaresMachine = [...statement.assigned].some((each) => isMachineClass(this.values.get(each)));
     if (!statement.declaresMachine) this.#absorbMembers(statement, count);
   }
@@ -134,8 +141,14 @@ export class FirstEvaluation implements Values {
   }
 
   /** Runs after each statement, because a later one may undo a change. */
-  #forgetChanged(): void {
-    for (const variable of this.#watched) {
+  #forgetChanged({ declared, used }: Statement): void {
+    const inputs = [...used].filter((variable) => !declared.includes(variable));
+    const mayHoldOthers = (variable: Variable): boolean =>
+      this.isReassigned(variable) || !(this.isStateless(variable) || isPrimitive(this.values.get(variable)));
+    const reached = inputs.some(mayHoldOthers)
+      ? this.#watched
+      : inputs.filter((each) => this.#watched.has(each));
+    for (const variable of reached) {
       const before = this.#firstProperties.get(variable)!;
       if (
         !this.isReassigned(variable) &&
@@ -173,8 +186,4 @@ export class FirstEvaluation implements Values {
       statement.hasEffects ||= hasEffects;
     }
   }
-}
-
-function areIdentical(one: readonly unknown[], other: readonly unknown[]): boolean {
-  return one.length === other.length && one.every((part, at) => Object.is(part, other[at]));
 }

@@ -1,12 +1,5 @@
 /** Decides which values the calls may share. A shared value that changed would make replicas differ, so it is frozen. */
-import {
-  freezeContents,
-  freezeShallowly,
-  isData,
-  isMachineClass,
-  isPrimitive,
-  readContents,
-} from './contents.js';
+import { freezeAll, freezeShallowly, isData, isMachineClass, isPrimitive, readContents } from './contents.js';
 import type { FirstEvaluation } from './first-evaluation.js';
 import { findGroups, type Group } from './groups.js';
 import type { Lifetime, Statement, Variable } from './variables.js';
@@ -72,7 +65,7 @@ function shareTable({ variables }: Group, evaluation: FirstEvaluation): boolean 
   const values = variables.map((variable) => evaluation.values.get(variable));
   const contents = readContents(values);
   if (!contents.isFreezable || contents.parts.length <= MAX_REBUILT_PARTS) return false;
-  freezeContents(contents);
+  freezeAll(contents.objects);
   variables.forEach((variable, at) => variable.makeConstant(values[at]));
   return true;
 }

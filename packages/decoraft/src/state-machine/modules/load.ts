@@ -3,8 +3,9 @@ import type { StateMachine } from '../api/machine.js';
 import { runProbed } from '../realm/probes.js';
 import { setRealm } from '../realm/realm.js';
 import { type ModuleCode, runModule } from '../fields/source-lines.js';
-import { freezeMachineClass, isMachineClass } from './contents.js';
+import { freezeAll, isMachineClass } from './contents.js';
 import { FirstEvaluation } from './first-evaluation.js';
+import { readAttachments } from './machine-classes.js';
 import { ModuleApi } from './module-api.js';
 import { Program } from './program.js';
 
@@ -45,7 +46,7 @@ export function openProgram(released: ReleasedProgram) {
       'SchemaMismatch',
       `a release needs version ${version} of its globals, but this Decoraft has ${VERSION}; upgrade Decoraft`,
     );
-  const { program } = runProbed({
+  const { evaluation, program } = runProbed({
     where: 'the top level of a module',
     isRare: true,
     run: (probe) => evaluate(released, new FirstEvaluation(probe)),
@@ -57,7 +58,7 @@ export function openProgram(released: ReleasedProgram) {
   const classes = released.classes.map(
     ([module, name]) => program.getVariable(module, name).value as ReleasedClass,
   );
-  return { classes, program };
+  return { classes, evaluation, program };
 }
 
 function evaluate(released: ReleasedProgram, evaluation: FirstEvaluation) {
@@ -82,7 +83,7 @@ function evaluate(released: ReleasedProgram, evaluation: FirstEvaluation) {
     for (const type of new Set(values)) {
       if (!isMachineClass(type) || foreign.has(type)) continue;
       setRealm(type, program);
-      freezeMachineClass(type);
+      freezeAll(readAttachments(type).objects);
     }
   };
   program.evaluate(statements, adoptClasses);

@@ -2,6 +2,7 @@
 import { isObject } from '../../base/index.js';
 import { isPlainObject } from '../../protocol/index.js';
 import { isMachineClass, isPrimitive } from './contents.js';
+import { forwardMethod, forwardProperty } from './machine-classes.js';
 import type { Program } from './program.js';
 import { Statement, type StatementKind, type Variable } from './variables.js';
 
@@ -27,6 +28,16 @@ export class ModuleApi {
   constructor(program: Program, name: string) {
     this.#program = program;
     this.#name = name;
+  }
+
+  /** The `globalThis` of the release. */
+  get global(): unknown {
+    return this.#program.globals.variables['globalThis'];
+  }
+
+  /** See `Globals.names`. */
+  get globalNames(): object {
+    return this.#program.globals.names;
   }
 
   /** Returns a top-level variable of this module, or of another. */
@@ -61,17 +72,48 @@ export class ModuleApi {
     return value.name === '$$default' ? Object.defineProperty(value, 'name', { value: 'default' }) : value;
   }
 
-  /** @param run Returns the exports of each entry, such as `dayjs` and `dayjs/plugin/utc`. */
+  /** Old releases call this in place of {@link libraryInSteps}. @param run Returns the exports of each entry. */
   library(entries: readonly string[], run: Statement['run']): Statement {
     const variables = entries.map((entry) => this.variable('the exports', entry));
     return this.statement('library', variables, run);
   }
 
+  /**
+   * Declares a library with its entries, such as `dayjs` and `dayjs/locale/de`. Each loads at its own import,
+   * because the code between two imports may configure the library. See {@link importEntry}.
+   *
+   * @param load Yields the exports of all entries after it has loaded each one.
+   */
+  libraryInSteps(entries: readonly string[], isKept: boolean, load: () => Iterator<unknown[]>): void {
+    const loader = this.variable('the loader');
+    this.statement('library', [loader], () => [load()]).isKept = isKept;
+    const variables = entries.map((entry) => this.variable('the exports', entry));
+    for (const [at, variable] of variables.entries()) {
+      const loadEntry = (): unknown[] => {
+        // In a cycle of imports, an entry may be needed before the previous one has loaded.
+        void variables[at - 1]?.value;
+        return [(loader.value as Iterator<unknown[]>).next().value[at]];
+      };
+      this.#createStatement('library', [variable], loadEntry).isKept = isKept;
+    }
+    this.importEntry(entries[0]!);
+  }
+
+  /** Loads an entry of {@link libraryInSteps} at the position of this module. */
+  importEntry(entry: string): void {
+    this.statements.push(this.variable('the exports', entry).declaration!);
+  }
+
   statement(kind: StatementKind, declared: readonly Variable[], run: Statement['run']): Statement {
+    const statement = this.#createStatement(kind, declared, run);
+    this.statements.push(statement);
+    return statement;
+  }
+
+  #createStatement(kind: StatementKind, declared: readonly Variable[], run: Statement['run']): Statement {
     const statement = new Statement(kind, declared, run);
     const isOfPackage = kind === 'library' || this.#name.startsWith('node_modules/');
     if (isOfPackage && !this.#name.includes('@decoraft/')) statement.packageName = this.#name;
-    this.statements.push(statement);
     return statement;
   }
 
@@ -94,10 +136,13 @@ export class ModuleApi {
 
   staticField(owner: Function, name: string, compute: () => unknown): void {
     const field = this.staticValue(owner, name, compute);
-    const access = this.#isLasting(owner)
-      ? { get: () => field.value, set: (value: unknown) => void (field.value = value) }
-      : { value: field.value, writable: true };
-    Object.defineProperty(owner, name, { ...access, configurable: true, enumerable: true });
+    if (this.#isLasting(owner)) return forwardProperty(owner, name, field);
+    Object.defineProperty(owner, name, {
+      value: field.value,
+      configurable: true,
+      enumerable: true,
+      writable: true,
+    });
   }
 
   staticBlock(owner: Function, run: () => void): void {
@@ -142,7 +187,7 @@ export class ModuleApi {
     const properties = Object.entries(first).map(([key, value]) => {
       if (typeof value !== 'function' || value === original?.[key]) return [key, value];
       applied.isReadByCalls = true;
-      return [key, forward(value, () => Reflect.get(applied.value as object, key))];
+      return [key, forwardMethod(value, () => Reflect.get(applied.value as object, key))];
     });
     return Object.fromEntries(properties);
   }
@@ -172,7 +217,8 @@ export class ModuleApi {
       return first.result;
     if (context.kind === 'field') return forwardInitializer(() => getCurrent().result);
     applied.isReadByCalls = true;
-    return forward(first.result, () => getCurrent().result);
+    if (typeof first.result !== 'function') return forward(first.result, () => getCurrent().result);
+    return forwardMethod(first.result, () => getCurrent().result as Function);
   }
 
   #isLasting(owner: Function): boolean {

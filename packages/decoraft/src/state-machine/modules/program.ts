@@ -5,7 +5,7 @@
  * differ on a node that has restarted, and a changed constant would show one user the data of another.
  *
  * Loading the whole application for each call would be too slow. So the generator wraps each top-level statement in a
- * function, and each library in one. A call then runs only the statements that make the values which it uses:
+ * function, and each entry of a library. A call then runs only the statements that make the values which it uses:
  *
  * 1. `load.ts` compiles the modules, which announce their statements through `module-api.ts`.
  * 2. `first-evaluation.ts` runs all statements once, and records the variables that each uses.

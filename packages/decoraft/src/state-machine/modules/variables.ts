@@ -14,7 +14,7 @@ export type StatementKind =
   | 'member'
   /** Only runs for its effects, like `dayjs.extend(utc)`. */
   | 'effect'
-  /** All code of a library. */
+  /** The code that one import of a library runs. */
   | 'library';
 
 export class Statement {

@@ -9,6 +9,8 @@ type Members = Record<string, unknown>;
 export interface Globals {
   /** These hide the globals of the same names. */
   readonly variables: Members & { readonly Date: unknown; readonly Function: unknown };
+  /** Has the globals that code uses by their bare names. Unlike `globalThis`, it throws a `ReferenceError` for a missing one. */
+  readonly names: Members;
   /** Returns the realm's version of a module such as `node:crypto`. */
   adaptModule(specifier: string, original: unknown): unknown;
 }
@@ -69,7 +71,13 @@ export function createGlobals(changes: GlobalChanges): Globals {
     Temporal: undefined,
   };
   Object.assign(standard, variables);
-  return { variables, adaptModule };
+  const names = new Proxy(global, {
+    get(target, name) {
+      if (!(name in target)) throw new ReferenceError(`${String(name)} is not defined`);
+      return Reflect.get(target, name);
+    },
+  });
+  return { variables, names, adaptModule };
 }
 
 /** Returns a view of an object that never writes to it. */
@@ -77,18 +85,22 @@ function divertChanges(object: Members, path: string, changes: GlobalChanges): M
   const toProperty = (key: string | symbol): GlobalProperty =>
     typeof key === 'symbol' ? key : `${path}.${key}`;
   const write = (key: string | symbol, value: unknown): boolean => {
-    changes.write(toProperty(key), value);
+    changes.write(toProperty(key), { value });
     return true;
   };
+  const read = (key: string | symbol) => changes.read(toProperty(key)) as { value: unknown } | undefined;
   return new Proxy(object, {
     get(target, key) {
-      const assigned = changes.read(toProperty(key));
+      const assigned = read(key)?.value;
       return assigned === undefined ? Reflect.get(target, key) : assigned;
     },
-    has: (target, key) => key in target || changes.read(toProperty(key)) !== undefined,
+    has: (target, key) => key in target || read(key) !== undefined,
     set: (_target, key, value) => write(key, value),
     defineProperty: (_target, key, property) => write(key, property.value ?? property.get?.()),
-    deleteProperty: (_target, key) => write(key, undefined),
+    deleteProperty(_target, key) {
+      changes.write(toProperty(key), undefined);
+      return true;
+    },
   });
 }
 

@@ -20,6 +20,7 @@ import {
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
 import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
+import { markStateless } from '../../modules/machine-classes.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';
@@ -112,6 +113,7 @@ function wrapSignalMethod(method: SignalMethod, member: string, options: SignalO
     return result;
   };
   signalNames.set(wrapper, name);
+  markStateless(wrapper);
   return wrapper;
 }
 
