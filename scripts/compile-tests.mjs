@@ -72,19 +72,19 @@ async function compileFolders(folders) {
     const stamp = { generator, sources: hashSources(folder) };
     for (const name of ['generated', 'releases'])
       rmSync(join(folder, name), { recursive: true, force: true });
-    if (releaseAll(folder, codegen)) writeFileSync(getStampPath(folder), JSON.stringify(stamp));
+    if (await releaseAll(folder, codegen)) writeFileSync(getStampPath(folder), JSON.stringify(stamp));
     else process.exitCode = 1;
   }
 }
 
 /** Makes the first release of a folder, and then its later ones. Returns whether all have succeeded. */
-function releaseAll(first, codegen) {
+async function releaseAll(first, codegen) {
   // A node may host the classes of several folders, so their applications need different names.
   const name = relative(BASE, first);
-  const tryRelease = (build) => report(build.folder, release({ ...build, name }, codegen));
-  if (!tryRelease({ folder: first })) return false;
+  const succeeds = async (build) => report(build.folder, await release({ ...build, name }, codegen));
+  if (!(await succeeds({ folder: first }))) return false;
   for (const build of createLaterFolders(first, globSync(CLASSES, { cwd: first })))
-    if (!tryRelease(build)) return false;
+    if (!(await succeeds(build))) return false;
   return true;
 }
 
@@ -98,7 +98,7 @@ function report(folder, problems) {
 }
 
 /** Takes the steps of `decoraft release`, without a lock and without git. Returns the problems of the classes. */
-function release(
+async function release(
   { folder, name, repairsMigration = false },
   { createGenerator, freeze, writeFiles, writeRelease },
 ) {
@@ -117,7 +117,10 @@ function release(
   generate();
   const { application, problems } = generate();
   if (!application || problems.length > 0) return problems;
-  writeRelease(application.folder, freeze({ ...application, name }));
+  const code = freeze({ ...application, name });
+  const { tryRelease } = await import('../packages/cli/dist/release/trial.js');
+  await tryRelease(application, code);
+  writeRelease(application.folder, code);
   return generate().problems;
 }
 
