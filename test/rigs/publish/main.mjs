@@ -147,6 +147,14 @@ void test('a project of npm run create installs again in another place, and pass
   assert.match(read(['npm', 'test'], { cwd: moved, env }), /pass 3/);
 });
 
+void test('npm run create replaces the packages of an existing project', () => {
+  const project = join(scratch, 'moved');
+  const readme = join(clone, 'packages/cli/README.md');
+  writeFileSync(readme, `${readFileSync(readme, 'utf8')}A later build.`);
+  inClone('npm', 'run', 'create', '--', project);
+  assert.match(readFileSync(join(project, 'node_modules/@decoraft/cli/README.md'), 'utf8'), /A later build/);
+});
+
 function release(...args) {
   return attempt(['npm', 'run', '--silent', 'release', '--', '--skip-tests', ...args], { cwd: clone, env });
 }
