@@ -1,4 +1,6 @@
 import { cmd } from 'decoraft';
+import type { Logger } from 'decoraft/internal/base';
+import { BUNDLE_PART } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -62,6 +64,30 @@ it.for([TippedTill, BadTill])(
     expect(await cluster.findDiverged('chat', ...parts)).toEqual([]);
   },
 );
+
+it('refuses a build without the old release, whose class would reset the new field', async () => {
+  class PrunedTill extends TippedTill {}
+  const { table } = getDefinition(TippedTill);
+  defineOperations(PrunedTill, table, { code: table.code! });
+  const { cluster, deploy, readLog, rollBack, runAll } = await start(TippedTill);
+  await runAll('tip');
+  await rollBack();
+  await cluster.pass(1_000);
+  await deploy(PrunedTill, 'c');
+  expect(cluster.replicas('chat')).toHaveLength(2);
+  expect(readLog()).toContain('release --from Till');
+});
+
+it('refuses a build whose commands are the same, but whose other code differs', async () => {
+  class BundledTill extends Till {}
+  defineRelease(BundledTill, Till, { [BUNDLE_PART]: 'first' });
+  class RebundledTill extends Till {}
+  defineRelease(RebundledTill, Till, { [BUNDLE_PART]: 'second', hooks: BundledTill.name });
+  const { cluster, deploy, runAll } = await start(BundledTill);
+  await runAll('sell');
+  await deploy(RebundledTill, 'c');
+  expect(cluster.replicas('chat')).toHaveLength(2);
+});
 
 it('lets a node with an empty disk join with the previous build', async () => {
   const { cluster, deploy, rollBack, runAll } = await start(BadTill);
@@ -208,10 +234,12 @@ it('refuses while a member has pruned the release', async () => {
 
 /** Starts three nodes with release 1, and deploys the next. */
 async function start(next: typeof Till) {
+  const log = vi.fn<Logger['log']>();
+  const readLog = (): string => JSON.stringify(log.mock.calls);
   const createBuild = (type: typeof Till) => ({
     groups: { chat: () => ({ machines: { till: new type(), tills: entities(type) } }) },
   });
-  const cluster = await SplitCluster.create('abc', createBuild(Till));
+  const cluster = await SplitCluster.create('abc', createBuild(Till), { logger: { log } });
   onTestFinished(() => cluster.close());
   const admin = new ClusterAdmin({
     addresses: [cluster.address('a')],
@@ -239,5 +267,5 @@ async function start(next: typeof Till) {
 
   await runAll('sell');
   await deploy(next);
-  return { admin, chat, cluster, deploy, rollBack, runAll };
+  return { admin, chat, cluster, deploy, readLog, rollBack, runAll };
 }

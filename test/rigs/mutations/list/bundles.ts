@@ -17,8 +17,8 @@ export const BUNDLES: readonly Mutation[] = [
     file: 'packages/decoraft/src/protocol/fingerprint.ts',
     find: 'older[part] !== newer[part]',
     replace: 'part !== BUNDLE_PART && older[part] !== newer[part]',
-    test,
-    title: 'the helper of a new query',
+    test: 'test/state-machine/upgrades/rollback.slow.test.ts',
+    title: 'whose other code differs',
   },
   {
     name: 'bundles: a migration changes an indexed object in place, and the index stays',
