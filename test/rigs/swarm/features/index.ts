@@ -74,8 +74,9 @@ export const FEATURES: readonly Feature[] = [
   containment,
   divergence,
   damage,
-  deadLetters,
   ranges,
+  // Its audit accepts no dead letters of other features, so it follows the audits that retry theirs.
+  deadLetters,
   events,
   namedSubscriptions,
   liveQueries,
