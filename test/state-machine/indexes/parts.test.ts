@@ -10,7 +10,7 @@ import { count, findKeys } from '../split/support.js';
 import { Order } from './generated/operations.js';
 import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
-import { defineRelease, toRollback } from '../../support/releases.js';
+import { defineMigration, defineRelease, toRollback } from '../../support/releases.js';
 
 function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
@@ -86,6 +86,26 @@ describe('during a build, the parts of a split', () => {
     parent.deliver(child);
     settle(child);
     expect(describeRelease(child)).toMatchObject({ release: 2, staged: undefined });
+    expect(read(parent, child)).toEqual(keys);
+  });
+
+  it('return from a migration that the root has cancelled, if they are new', () => {
+    class Migrated extends Inverted {}
+    defineMigration(Migrated, Ranked);
+    const parent = createLog(Migrated);
+    const child = createLog(Migrated, parent);
+    deploy(parent, Ranked);
+    fill(parent, keys);
+    for (const log of [parent, child]) deploy(log, Migrated);
+    parent.append(toRollback(parent.replica));
+    parent.startSplit(child);
+    for (let round = 0; round < 5; round++) parent.deliver(child);
+
+    const machines = child.replica.split.listDefinitionsToCopy();
+    child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 3) });
+    expect(describeRelease(child)).toMatchObject({ release: 2, rolledBackFrom: 3 });
+    parent.finishSplit(child);
+    for (const log of [parent, child]) settle(log);
     expect(read(parent, child)).toEqual(keys);
   });
 

@@ -100,14 +100,23 @@ it('lets a node with an empty disk join with the previous build', async () => {
   expect(await runAll('sell')).toEqual([1, 1, 1]);
 });
 
-it('is not needed after a failed switch, also for a node with an empty disk', async () => {
-  class FailingTill extends BadTill {
-    override migrate(): never {
-      throw new Error('the till is locked');
-    }
+class FailingTill extends BadTill {
+  override migrate(): never {
+    throw new Error('the till is locked');
   }
-  defineMigration(FailingTill, Till);
-  joinRelease('shop', 2, FailingTill);
+}
+defineMigration(FailingTill, Till);
+joinRelease('shop', 2, FailingTill);
+
+it('is not needed for a split after a failed switch', async () => {
+  const { cluster, deploy, runAll } = await start(FailingTill);
+  const parts = await cluster.split();
+  await deploy(FailingTill);
+  expect(await runAll('sell')).toEqual([1, 1, 1]);
+  expect(await cluster.findDiverged('chat', ...parts)).toEqual([]);
+});
+
+it('is not needed after a failed switch, also for a node with an empty disk', async () => {
   const { cluster, deploy, runAll } = await start(FailingTill);
   await cluster.closeNode('c');
   cluster.loseDisk('c');

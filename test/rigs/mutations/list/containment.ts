@@ -172,7 +172,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     find: 'this.prototype === owner.prototype',
     replace: 'this',
     test: 'test/project/differential/written.slow.test.ts',
-    title: 'an inherited static field',
+    title: 'classes',
   },
   {
     name: 'modules: calls can change the metadata of a machine',
@@ -180,7 +180,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     find: ', ...listMetadata(object)]',
     replace: ']',
     test: 'test/project/differential/written.slow.test.ts',
-    title: 'has tried to add',
+    title: 'decorators',
   },
   {
     name: 'modules: calls share a closure on a machine',
@@ -188,7 +188,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     find: 'if (!stateful) return;',
     replace: 'if (type) return;',
     test: 'test/project/differential/written.slow.test.ts',
-    title: 'wraps the methods',
+    title: 'decorators',
   },
   {
     name: 'a release that cannot load is written',

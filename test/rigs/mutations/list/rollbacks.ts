@@ -14,6 +14,21 @@ export const ROLLBACKS: readonly Mutation[] = [
     replace: '() => false',
   },
   {
+    name: 'a new part keeps a migration that its root has cancelled',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: `${SOURCE}/replica/upgrades.ts`,
+    find: 'isReady ? current : allowed',
+    replace: 'isReady ? current : current',
+  },
+  {
+    name: 'a new part keeps a migration that has failed in its root',
+    test,
+    title: 'for a split after a failed switch',
+    file: `${SOURCE}/features/split/feature.ts`,
+    find: 'return isAhead || ',
+    replace: 'return ',
+  },
+  {
     name: 'after a rollback, the group returns to the bad release',
     test,
     file: `${SOURCE}/replica/machines/machine-versions.ts`,

@@ -350,7 +350,9 @@ export class Upgrades {
       const isExpected = machines.every(
         ({ machine }, at) => (activations.of(machine)?.release ?? 0) === replaces[at],
       );
-      return isExpected ? current.map(toActivatedOperations) : [];
+      // A new part of a split has not migrated any data yet, so it may also return to an earlier version.
+      const applicable = this.#options.features.ownership.isReady ? current : allowed;
+      return isExpected ? applicable.map(toActivatedOperations) : [];
     }
     if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
     const deployed = current.flatMap((definition) => this.#carryRollback(definition) ?? []);

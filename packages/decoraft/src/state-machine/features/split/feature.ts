@@ -102,7 +102,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#exchange.jointSwitch.report();
   }
 
-  /** Returns the definitions of the root to which this descendant has yet to switch, because of a rollback. */
+  /** Returns the definitions of the root to which this descendant has yet to switch, and which no deployment brings. */
   listDefinitionsToCopy(): readonly MachineDefinition[] {
     const { activations } = this.#replica.machines;
     // The first entry of a new group would replace them.
@@ -111,7 +111,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     return this.#rootTargets.filter((definition) => {
       const own = this.#replica.machines.findTarget(definition.machine)?.activated;
       if (!copied.includes(this.#getApplication(definition))) return false;
-      if (own && own.version > definition.version) return false;
+      if (this.isReady && own && own.version > definition.version) return false;
       return JSON.stringify(own) !== JSON.stringify(definition);
     });
   }
@@ -131,12 +131,18 @@ export class Split extends SplitGroup implements Feature, Ownership {
     return [...entities.filter(({ machine }) => !next.some((other) => other.machine === machine)), ...next];
   }
 
-  /** Only the root creates the marks of rollbacks. If one machine has a mark, its whole application copies the root. */
+  /**
+   * Only the root creates the marks of rollbacks. If one machine has a mark, its whole application copies the root. So
+   * does a new part that has started with a migration which the root has not made, and may never make.
+   */
   #listCopiedApplications(): readonly string[] {
     const { activations } = this.#replica.machines;
-    return this.#rootTargets
-      .filter(({ machine, rollback }) => rollback ?? activations.of(machine)?.activated.rollback)
-      .map((definition) => this.#getApplication(definition));
+    const mustCopy = ({ machine, rollback, version }: MachineDefinition): boolean => {
+      const own = activations.of(machine)?.activated;
+      const isAhead = !this.isReady && own !== undefined && own.version > version;
+      return isAhead || (rollback ?? own?.rollback) !== undefined;
+    };
+    return this.#rootTargets.filter(mustCopy).map((definition) => this.#getApplication(definition));
   }
 
   #getApplication(definition: MachineDefinition): string {
