@@ -506,7 +506,7 @@ describe('the console in Chromium', () => {
     await press('6');
     await see(/in 10 h .* ada leases.expire\("printer"\)/);
     await press('7');
-    await see(/users up to date release \d/);
+    await see(/key-value up to date release \d/);
     await click('main button');
     await click('dialog .primary');
     await see(/Release upgrades… Roll back…\s*$/);

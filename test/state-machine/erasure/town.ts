@@ -117,7 +117,8 @@ export class Town {
   /** Lets a user store a text in all {@link PLACES}, and write to two places that it shares. */
   async store(id: string, text: string): Promise<Cluster> {
     const user = await this.connect(id);
-    await call(user, 'people', id).listen('onStored', () => {});
+    // Her token stays valid, so a callback would open another session after each round of an erasure.
+    await PersonClient.entities(user, 'people').get(id).onStored().ready;
     await call(user, 'people', id).run('store', text);
     await call(user, 'diaries', `of-${id}`).run('write', `${text}-diary`);
     await call(user.group('far'), 'diaries', `of-${id}`).run('write', `${text}-far`);
