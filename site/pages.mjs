@@ -116,8 +116,6 @@ export async function bundleSimulator() {
     plugins: [{ name: 'stand-ins', setup: (bundler) => bundler.onResolve({ filter }, () => standIns) }],
     bundle: true,
     minify: true,
-    // With `minify`, the default is production, in which a node refuses the counter: it has no release.
-    define: { 'process.env.NODE_ENV': '"development"' },
     keepNames: true,
     format: 'esm',
     target: 'es2022',

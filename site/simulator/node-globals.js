@@ -1,7 +1,7 @@
 /** Stand-ins for the globals of Node.js that the simulator uses. */
 export { Buffer } from 'buffer';
 /** A node does not measure its memory under Deno. A browser cannot either. */
-export const process = { env: {}, versions: { deno: '' } };
+export const process = { cwd: () => '/', env: {}, versions: { deno: '' } };
 
 // A message is a macrotask without the minimum delay of `setTimeout`.
 const callbacks = [];

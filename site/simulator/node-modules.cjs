@@ -2,4 +2,7 @@
 const { buf } = require('crc-32');
 const { dirname, join, resolve } = require('pathe');
 
-module.exports = { dirname, join, resolve, crc32: (bytes, seed) => buf(bytes, seed) >>> 0 };
+/** A node looks for the sources of its release, and also runs without them. */
+const existsSync = () => false;
+
+module.exports = { dirname, existsSync, join, resolve, crc32: (bytes, seed) => buf(bytes, seed) >>> 0 };
