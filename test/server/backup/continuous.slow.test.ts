@@ -481,6 +481,24 @@ it.for([{}, { key: KEY }])(
   },
 );
 
+it('a late first upload makes no second history, although the next leader has other members', async () => {
+  const { bucket, catalogs, cluster, pass, setAll } = await start();
+  const getDisk = (id: string): number => cluster.node(id).log!.diskId;
+  // The name of a history once came from the smallest disk ID.
+  const [first] = IDS.toSorted((one, other) => getDisk(one) - getDisk(other));
+  await cluster.leadBy(first!);
+  setAll({ isDown: true });
+  const late = [...bucket.objects];
+  bucket.objects.clear();
+  await cluster.during(cluster.node(first!).leave());
+  await cluster.closeNode(first!);
+  setAll({ isDown: false });
+  await cluster.until('the next leader has uploaded', () => bucket.keys(/snapshot$/).length > 0);
+  await pass(1_500);
+  for (const [key, object] of late) bucket.objects.set(key, object);
+  expect(await catalogs()).toHaveLength(1);
+});
+
 it('a new leader continues in the folder of a first upload that has not arrived yet', async () => {
   const { bucket, catalogs, cluster, pass } = await start();
   const [first] = bucket.keys(/snapshot$/);

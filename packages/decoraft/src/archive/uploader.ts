@@ -7,6 +7,7 @@ import {
   type Random,
   Semaphore,
   sleep,
+  stableHash,
 } from '../base/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
 import { toIndex } from '../raft/index.js';
@@ -301,10 +302,11 @@ export class Uploader {
     this.otherHistories = others;
     if (own) return own;
     await archive.assertKnownFormat(source.group, signal);
-    const { clusterId, disks } = source.read();
+    const { clusterId } = source.read();
     const create = (draw: Random): History => archive.createHistory(source.group, clusterId, draw, signal);
-    // The first upload of the previous leader may still be in flight. It has chosen the same name.
-    let history = create(() => Math.min(...disks) / 2 ** 32);
+    // The first upload of the previous leader may still be in flight, so all leaders try the same name first.
+    // The groups of a restored cluster share its ID, and an operator must be able to choose a history for each.
+    let history = create(() => stableHash(source.group) / 2 ** 32);
     // In a directory, that upload creates the folder before its first object.
     if (histories.some(({ id }) => id === history.id) && !(await history.isEmpty())) {
       const arrived = await findOwnHistory([history], source, logger);
