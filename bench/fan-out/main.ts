@@ -80,7 +80,8 @@ async function measure(addresses: readonly string[], signal: NodeJS.Signals): Pr
           }),
           decoraft: await measureDeliveries(decoraft, inFlight, {
             publish: async () => void (await users.set('hot', VALUE)),
-            cpuMicroseconds: async () => (await onLeader.service('bench').call('cpuMicroseconds')) as number,
+            cpuMicroseconds: async () =>
+              (await onLeader.node(leader).service('bench').call('cpuMicroseconds')) as number,
           }),
         };
         // The first round is a warm-up.

@@ -83,8 +83,8 @@ async function measure(
 async function countReadRounds(addresses: readonly string[]): Promise<number> {
   let rounds = 0;
   for (const address of addresses) {
-    await using node = await connect([address]);
-    rounds += (await node.service('bench').call('readRounds')) as number;
+    await using cluster = await connect([address]);
+    rounds += (await cluster.node(address).service('bench').call('readRounds')) as number;
   }
   return rounds;
 }

@@ -57,8 +57,9 @@ async function renewUnderLoad(addresses: readonly string[]) {
       await users.set(`${lane}`, VALUE).catch(() => counts.failed++);
   });
   for (; counts.renewals < RENEWALS; counts.renewals++) {
-    await using node = await open([addresses[counts.renewals % addresses.length] ?? ''], { secret });
-    await node.service('bench').call('renewCertificates');
+    const address = addresses[counts.renewals % addresses.length]!;
+    await using client = await open([address], { secret });
+    await client.node(address).service('bench').call('renewCertificates');
   }
   await Promise.all(load);
   return counts;
@@ -84,8 +85,8 @@ async function failOver(addresses: readonly string[], scenario: (typeof SCENARIO
     });
   const leader = await findLeader();
   const callNode = async (address: string, method: string): Promise<number> => {
-    await using node = await open([address], credentials);
-    return (await node.service('bench').call(method)) as number;
+    await using client = await open([address], credentials);
+    return (await client.node(address).service('bench').call(method)) as number;
   };
   const readCpuMs = async () => {
     const { system, user } = process.cpuUsage();

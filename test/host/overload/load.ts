@@ -115,7 +115,7 @@ export function readStates({ addresses }: ProcessCluster): Promise<readonly Node
     addresses.map((address) =>
       until(`${address} answers`, async () => {
         await using cluster = await connect([address], { connectTimeoutMs: 30_000 });
-        return (await cluster.service('probe').call('state')) as NodeState;
+        return (await cluster.node(address).service('probe').call('state')) as NodeState;
       }),
     ),
   );

@@ -85,7 +85,7 @@ export class Nodes {
     const doors = await Promise.all(
       this.processes.map(async ({ address, id }) => {
         const door = await connect([address], { connectTimeoutMs: EQUAL_LIMIT_MS });
-        return { id, door, service: door.service('probe') };
+        return { id, door, service: door.node(address).service('probe') };
       }),
     );
     try {

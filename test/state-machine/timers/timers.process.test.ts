@@ -84,7 +84,7 @@ async function probes(): Promise<readonly Probe[]> {
     cluster.nodes.map(async ({ address }) => {
       const door = await connect([address], { connectTimeoutMs: 30_000 });
       try {
-        return (await door.service('probe').call('probe')) as Probe;
+        return (await door.node(address).service('probe').call('probe')) as Probe;
       } finally {
         await door.close();
       }

@@ -32,7 +32,7 @@ export async function findViolations(cluster: ProcessCluster, ledger: Ledger): P
   const nodes = await Promise.all(
     cluster.nodes.map(async ({ id, address }) => {
       const door = await connect([address], { connectTimeoutMs: CATCH_UP_MS });
-      return { id, door, service: door.service('probe') };
+      return { id, door, service: door.node(address).service('probe') };
     }),
   );
   try {
