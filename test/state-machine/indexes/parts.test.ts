@@ -109,6 +109,31 @@ describe('during a build, the parts of a split', () => {
     expect(read(parent, child)).toEqual(keys);
   });
 
+  it('return from an index whose build has failed in the root, if they are new', () => {
+    class Endless extends Inverted {
+      override ranking(): ReturnType<Score['ranking']> {
+        return this.ranking();
+      }
+    }
+    defineRelease(Endless, Ranked);
+    const parent = createLog(Endless);
+    const child = createLog(Endless, parent);
+    deploy(parent, Ranked);
+    fill(parent, keys);
+    for (const log of [parent, child]) deploy(log, Endless);
+    settle(parent);
+    parent.startSplit(child);
+    for (let round = 0; round < 5; round++) parent.deliver(child);
+    expect([parent, child].map((log) => describeRelease(log).release)).toEqual([2, 3]);
+
+    const machines = child.replica.split.listDefinitionsToCopy();
+    child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 3) });
+    expect(describeRelease(child).release).toBe(2);
+    parent.finishSplit(child);
+    for (const log of [parent, child]) settle(log);
+    expect(read(parent, child)).toEqual(keys);
+  });
+
   it('do not repeat a build that has had a fault, if it follows a rollback', () => {
     const [moved] = findKeys(1, 1);
     class Endless extends Inverted {

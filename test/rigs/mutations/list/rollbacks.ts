@@ -29,6 +29,13 @@ export const ROLLBACKS: readonly Mutation[] = [
     replace: 'return ',
   },
   {
+    name: 'a new part keeps an index whose build has failed in its root',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: `${SOURCE}/features/split/feature.ts`,
+    find: ' || own.release > toActivatedOperations(other).release',
+    replace: '',
+  },
+  {
     name: 'after a rollback, the group returns to the bad release',
     test,
     file: `${SOURCE}/replica/machines/machine-versions.ts`,

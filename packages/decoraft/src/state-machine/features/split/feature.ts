@@ -133,14 +133,14 @@ export class Split extends SplitGroup implements Feature, Ownership {
 
   /**
    * Only the root creates the marks of rollbacks. If one machine has a mark, its whole application copies the root. So
-   * does a new part that has started with a migration which the root has not made, and may never make.
+   * does a new part that has started with a later release than the root, whose switch may have failed for good.
    */
   #listCopiedApplications(): readonly string[] {
     const { activations } = this.#replica.machines;
-    const mustCopy = ({ machine, rollback, version }: MachineDefinition): boolean => {
-      const own = activations.of(machine)?.activated;
-      const isAhead = !this.isReady && own !== undefined && own.version > version;
-      return isAhead || (rollback ?? own?.rollback) !== undefined;
+    const mustCopy = (root: MachineDefinition): boolean => {
+      const own = activations.of(root.machine);
+      const isAhead = !this.isReady && own !== undefined && isLater(own, root);
+      return isAhead || (root.rollback ?? own?.activated.rollback) !== undefined;
     };
     return this.#rootTargets.filter(mustCopy).map((definition) => this.#getApplication(definition));
   }
@@ -169,4 +169,8 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#exchange.root.announceSettings();
     this.#exchange.root.updatePauses();
   }
+}
+
+function isLater(own: ActivatedOperations, other: MachineDefinition): boolean {
+  return own.activated.version > other.version || own.release > toActivatedOperations(other).release;
 }
