@@ -101,6 +101,8 @@ export class SimulatedNode {
   readonly address: string;
   readonly clock: MachineClock;
   readonly disk: NodeDisk;
+  /** When the latest repair of a snapshot has ended, or when an operator will end it. */
+  repairEndMs = 0;
   /** The machines of the next process. */
   build: Machines;
   readonly #options: NodeOptions;
@@ -313,14 +315,19 @@ export class SimulatedNode {
 
   /** Returns the node's logger. A repair without a fault ends the node, because it would hide a lost write. */
   #watchRepairs({ clock }: SimulatedProcess, end: (error: unknown) => void): Logger {
-    const logger = this.#options.world.logger(this.id);
+    const { world } = this.#options;
+    const logger = world.logger(this.id);
     const timers = new Map<string, Timer>();
     return {
       log: (level, message, fields) => {
         logger.log(level, message, fields);
         const file = String(fields?.['file']);
-        if (message === REPAIR_MESSAGES.ended) timers.get(file)?.cancel();
+        if (message === REPAIR_MESSAGES.ended) {
+          timers.get(file)?.cancel();
+          this.repairEndMs = world.nowMs;
+        }
         if (message !== REPAIR_MESSAGES.begun) return;
+        this.repairEndMs = world.nowMs + REPAIR_MS;
         const error = new DecoraftError('Corrupted', `${file} is damaged`);
         timers.set(
           file,

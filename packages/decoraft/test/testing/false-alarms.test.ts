@@ -65,6 +65,19 @@ describe('the check of progress', () => {
       await expect(checkClient(script, Infinity)).resolves.toBeUndefined();
     }));
 
+  it('waits for the operator who mends the snapshot of the only voter', () =>
+    runScript(1, async (script) => {
+      const { cluster, node, world } = script;
+      cluster.hold(node, 'killed');
+      node.repairEndMs = world.nowMs + 3_000;
+      world.after(2_900, 'look', () => undefined);
+      world.after(3_000, 'mend', () => cluster.release(node));
+      await expect(createProgress(script).checkMajority()).resolves.toBeUndefined();
+      cluster.hold(node, 'killed');
+      world.after(2_900, 'look', () => undefined);
+      await expect(createProgress(script).checkMajority()).rejects.toThrow('there is no leader');
+    }));
+
   it('waits for the packets that a slow link has delayed before it healed', () =>
     runScript(3, async (script) => {
       const heal = script.world.network.links.slow(() => true, 5_000);
