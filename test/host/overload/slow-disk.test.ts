@@ -23,12 +23,25 @@ it('one slow write fails no queued command that still has time', async () => {
 
 it('one slow write refuses no HTTP request', async () => {
   const delaysMs = [700];
-  const { cluster } = await start(() => delaysMs.pop() ?? 0);
-  const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"amount":1}' };
-  const post = () =>
-    cluster.assembled('a').http.fetch(new Request('http://localhost/api/counter/add', options));
-  const responses = await cluster.during(Promise.all(Array.from({ length: 100 }, post)));
-  expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
+  const { cluster, post } = await start(() => delaysMs.pop() ?? 0);
+  const statuses = await cluster.during(Promise.all(Array.from({ length: 100 }, post)));
+  expect(new Set(statuses)).toEqual(new Set([200]));
+});
+
+it('an overloaded node refuses HTTP requests without a wait, and takes a burst afterwards', async () => {
+  let delayMs = 300;
+  const { cluster, post } = await start(() => delayMs);
+  const sendBurst = () => Array.from({ length: 200 }, post);
+  const first = sendBurst();
+  expect(await cluster.during(first.at(-1)!)).toBe(429);
+  const startMs = cluster.clock.monotonicMs();
+  const later = sendBurst();
+  expect(await cluster.during(later.at(-1)!)).toBe(429);
+  expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(250);
+
+  await cluster.during(Promise.all([...first, ...later]));
+  delayMs = 20;
+  expect(new Set(await cluster.during(Promise.all(sendBurst())))).toEqual(new Set([200]));
 });
 
 /** Starts one node. After the session has opened, each write to the log takes `getDelayMs()`. */
@@ -52,7 +65,12 @@ async function start(getDelayMs: () => number) {
       );
     return cluster.during(Promise.all(Array.from({ length }, addOne)));
   };
-  return { add, cluster };
+  const post = async (): Promise<number> => {
+    const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"amount":1}' };
+    const request = new Request('http://localhost/api/counter/add', options);
+    return (await cluster.assembled('a').http.fetch(request)).status;
+  };
+  return { add, cluster, post };
 }
 
 function createSlowStorage(clock: Clock, getDelayMs: () => number): Storage {

@@ -27,6 +27,9 @@ export class CallWindow {
   readonly #clock: Clock;
   readonly #slots = new Semaphore(FIRST_CALLS);
   #endedCount = 0;
+  #waitingCount = 0;
+  /** Whether a request has waited in vain, and none has found a free slot since. */
+  #isOverloaded = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -36,14 +39,8 @@ export class CallWindow {
   async run<Result>(request: ApiRequest, group: LedGroup, call: () => Promise<Result>): Promise<Result> {
     const clock = this.#clock;
     const slots = this.#slots;
-    const { leader } = group;
-    if (!slots.tryTake() && !(await this.#takeSlot(request.ended))) {
-      if (request.ended.aborted) throw new DecoraftError('Cancelled', 'the client has disconnected');
-      // An election is not an overload, so the client may wait for its end.
-      const hadElection = 'leader' in group && (leader === undefined || group.leader !== leader);
-      if (hadElection) return call();
-      throw NO_TIME;
-    }
+    if (slots.tryTake()) this.#isOverloaded = false;
+    else if ((await this.#wait(request, group)) === 'election') return call();
     const startMs = clock.monotonicMs();
     try {
       return await call();
@@ -53,6 +50,22 @@ export class CallWindow {
       this.#endedCount += 1;
       slots.release();
     }
+  }
+
+  /** Resolves with `election`, and without a slot, if the client may wait for a new leader. That is not an overload. */
+  async #wait(request: ApiRequest, group: LedGroup): Promise<'slot' | 'election'> {
+    const { leader } = group;
+    const lacksLeader = 'leader' in group && leader === undefined;
+    // A longer queue would not be served in time, and each waiting request costs a timer, a signal and a socket.
+    if (this.#isOverloaded && !lacksLeader && this.#waitingCount >= this.#slots.limit) throw NO_TIME;
+    this.#waitingCount += 1;
+    const hasSlot = await this.#takeSlot(request.ended);
+    this.#waitingCount -= 1;
+    if (hasSlot) return 'slot';
+    if (request.ended.aborted) throw new DecoraftError('Cancelled', 'the client has disconnected');
+    if (lacksLeader || group.leader !== leader) return 'election';
+    this.#isOverloaded = true;
+    throw NO_TIME;
   }
 
   /** Waits longer while no call ends, because that looks like a pause of the disk instead of an overload. */

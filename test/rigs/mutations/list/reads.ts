@@ -96,6 +96,20 @@ export const READS: readonly Mutation[] = [
     replace: 'MAX_WAITS = 1',
   },
   {
+    name: 'slices: each HTTP request waits before it is refused',
+    test: 'test/host/overload/slow-disk.test.ts',
+    file: 'packages/decoraft/src/http/call-window.ts',
+    find: 'this.#isOverloaded = true;',
+    replace: '',
+  },
+  {
+    name: 'slices: an earlier overload refuses a burst of HTTP requests',
+    test: 'test/host/overload/slow-disk.test.ts',
+    file: 'packages/decoraft/src/http/call-window.ts',
+    find: 'if (slots.tryTake()) this.#isOverloaded = false;',
+    replace: 'if (slots.tryTake()) void slots;',
+  },
+  {
     name: 'slices: a first burst enters the log whole',
     test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/log-budget.ts',
