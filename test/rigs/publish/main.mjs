@@ -148,11 +148,11 @@ void test('a project of npm run create installs again in another place, and pass
 });
 
 void test('npm run create replaces the packages of an existing project', () => {
-  const project = join(scratch, 'moved');
+  const moved = join(scratch, 'moved');
   const readme = join(clone, 'packages/cli/README.md');
   writeFileSync(readme, `${readFileSync(readme, 'utf8')}A later build.`);
-  inClone('npm', 'run', 'create', '--', project);
-  assert.match(readFileSync(join(project, 'node_modules/@decoraft/cli/README.md'), 'utf8'), /A later build/);
+  inClone('npm', 'run', 'create', '--', moved);
+  assert.match(readFileSync(join(moved, 'node_modules/@decoraft/cli/README.md'), 'utf8'), /A later build/);
 });
 
 function release(...args) {
