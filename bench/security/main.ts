@@ -57,7 +57,7 @@ async function renewUnderLoad(addresses: readonly string[]) {
       await users.set(`${lane}`, VALUE).catch(() => counts.failed++);
   });
   for (; counts.renewals < RENEWALS; counts.renewals++) {
-    const address = addresses[counts.renewals % addresses.length];
+    const address = addresses[counts.renewals % addresses.length] ?? '';
     await using client = await open([address], { secret });
     await client.node(address).service('bench').call('renewCertificates');
   }

@@ -111,7 +111,7 @@ describe('during a build, the parts of a split', () => {
 
   it('return from an index whose build has failed in the root, if they are new', () => {
     class Endless extends Inverted {
-      override ranking(): ReturnType<Score['ranking']> {
+      override ranking(): { key: number } {
         return this.ranking();
       }
     }

@@ -31,7 +31,7 @@ export const SIMULATOR: readonly Mutation[] = [
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'waits for the packets that a slow link has delayed',
     file: 'packages/decoraft/src/testing/progress.ts',
-    find: ', world.network.links.lastSlowArrivalMs)',
+    find: ', lastSlowArrivalMs)',
     replace: ')',
   },
   {
