@@ -23,15 +23,15 @@ it('one slow write fails no queued command that still has time', async () => {
 
 it('one slow write refuses no HTTP request', async () => {
   const delaysMs = [700];
-  const { cluster, post } = await start(() => delaysMs.pop() ?? 0);
-  const statuses = await cluster.during(Promise.all(Array.from({ length: 100 }, post)));
+  const { cluster } = await start(() => delaysMs.pop() ?? 0);
+  const statuses = await cluster.during(Promise.all(Array.from({ length: 100 }, () => post(cluster))));
   expect(new Set(statuses)).toEqual(new Set([200]));
 });
 
 it('an overloaded node refuses HTTP requests without a wait, and takes a burst afterwards', async () => {
   let delayMs = 300;
-  const { cluster, post } = await start(() => delayMs);
-  const sendBurst = () => Array.from({ length: 200 }, post);
+  const { cluster } = await start(() => delayMs);
+  const sendBurst = () => Array.from({ length: 200 }, () => post(cluster));
   const first = sendBurst();
   expect(await cluster.during(first.at(-1)!)).toBe(429);
   const startMs = cluster.clock.monotonicMs();
@@ -42,6 +42,28 @@ it('an overloaded node refuses HTTP requests without a wait, and takes a burst a
   await cluster.during(Promise.all([...first, ...later]));
   delayMs = 20;
   expect(new Set(await cluster.during(Promise.all(sendBurst())))).toEqual(new Set([200]));
+});
+
+it('an overloaded node lets HTTP requests wait for the end of an election', async () => {
+  let delayMs = 0;
+  const cluster = await VirtualCluster.start(
+    {},
+    { getStorage: (_id, clock) => createSlowStorage(clock, () => delayMs) },
+  );
+  onTestFinished(() => cluster.close());
+  const sendBurst = () => Array.from({ length: 200 }, () => post(cluster));
+  await cluster.during(post(cluster));
+  delayMs = 300;
+  expect(await cluster.during(sendBurst().at(-1)!)).toBe(429);
+
+  await cluster.stopNode('b');
+  await cluster.stopNode('c');
+  await cluster.until('a has no leader', () => cluster.node('a').leader === undefined);
+  delayMs = 0;
+  const burst = Promise.all(sendBurst());
+  await cluster.pass(600);
+  await cluster.startNode('b');
+  expect(new Set(await cluster.during(burst))).toEqual(new Set([200]));
 });
 
 /** Starts one node. After the session has opened, each write to the log takes `getDelayMs()`. */
@@ -65,12 +87,14 @@ async function start(getDelayMs: () => number) {
       );
     return cluster.during(Promise.all(Array.from({ length }, addOne)));
   };
-  const post = async (): Promise<number> => {
-    const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"amount":1}' };
-    const request = new Request('http://localhost/api/counter/add', options);
-    return (await cluster.assembled('a').http.fetch(request)).status;
-  };
-  return { add, cluster, post };
+  return { add, cluster };
+}
+
+/** Adds 1 over HTTP at the node a, and returns the status. */
+async function post(cluster: VirtualCluster): Promise<number> {
+  const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"amount":1}' };
+  const request = new Request('http://localhost/api/counter/add', options);
+  return (await cluster.assembled('a').http.fetch(request)).status;
 }
 
 function createSlowStorage(clock: Clock, getDelayMs: () => number): Storage {

@@ -147,6 +147,10 @@ export class Semaphore {
     return this.#takenCount >= this.limit;
   }
 
+  get waitingCount(): number {
+    return this.#waiting.size;
+  }
+
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
     if (!this.tryTake()) await new Promise<void>((resolve) => this.#waiting.add(resolve));
     try {

@@ -27,7 +27,6 @@ export class CallWindow {
   readonly #clock: Clock;
   readonly #slots = new Semaphore(FIRST_CALLS);
   #endedCount = 0;
-  #waitingCount = 0;
   /** Whether a request has waited in vain, and none has found a free slot since. */
   #isOverloaded = false;
 
@@ -57,11 +56,9 @@ export class CallWindow {
     const { leader } = group;
     const lacksLeader = 'leader' in group && leader === undefined;
     // A longer queue would not be served in time, and each waiting request costs a timer, a signal and a socket.
-    if (this.#isOverloaded && !lacksLeader && this.#waitingCount >= this.#slots.limit) throw NO_TIME;
-    this.#waitingCount += 1;
-    const hasSlot = await this.#takeSlot(request.ended);
-    this.#waitingCount -= 1;
-    if (hasSlot) return 'slot';
+    const isQueueFull = this.#isOverloaded && this.#slots.waitingCount >= this.#slots.limit;
+    if (isQueueFull && !lacksLeader) throw NO_TIME;
+    if (await this.#takeSlot(request.ended)) return 'slot';
     if (request.ended.aborted) throw new DecoraftError('Cancelled', 'the client has disconnected');
     if (lacksLeader || group.leader !== leader) return 'election';
     this.#isOverloaded = true;

@@ -110,6 +110,13 @@ export const READS: readonly Mutation[] = [
     replace: 'if (slots.tryTake()) void slots;',
   },
   {
+    name: 'slices: an earlier overload refuses HTTP requests during an election',
+    test: 'test/host/overload/slow-disk.test.ts',
+    file: 'packages/decoraft/src/http/call-window.ts',
+    find: 'isQueueFull && !lacksLeader',
+    replace: 'isQueueFull',
+  },
+  {
     name: 'slices: a first burst enters the log whole',
     test: 'test/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/host/services/log-budget.ts',
