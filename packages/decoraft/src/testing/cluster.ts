@@ -82,6 +82,13 @@ export class SimulatedCluster {
     return this.#lastStartMs;
   }
 
+  /** When the repair of the only voter ends. The repair of another node does not stop the group. */
+  get repairEndMs(): number {
+    const voters = this.nodes.flatMap(({ raft }) => raft?.status?.configuration.voters ?? []);
+    const needed = this.nodes.filter(({ id }) => voters.every((voter) => voter === id));
+    return Math.max(0, ...needed.map(({ repairEndMs }) => repairEndMs));
+  }
+
   get up(): readonly SimulatedNode[] {
     return this.nodes.filter((node) => node.isUp);
   }

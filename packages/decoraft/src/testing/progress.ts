@@ -179,12 +179,11 @@ export class Progress {
     this.clientRecoveryMs = Math.max(this.clientRecoveryMs, Math.round(this.#getElapsedMs(sinceMs)));
   }
 
-  /** Counts from the latest start or repair of a node, or from the last effect of a slow link, if that is later. */
+  /** Counts from the latest start of a node, repair of the only voter, or effect of a slow link, if that is later. */
   #getElapsedMs(sinceMs: number): number {
     const { cluster, world } = this.#options;
-    const repairEndMs = Math.max(...cluster.nodes.map((node) => node.repairEndMs));
     const { lastSlowArrivalMs } = world.network.links;
-    return world.nowMs - Math.max(sinceMs, cluster.lastStartMs, repairEndMs, lastSlowArrivalMs);
+    return world.nowMs - Math.max(sinceMs, cluster.lastStartMs, cluster.repairEndMs, lastSlowArrivalMs);
   }
 
   async #within(sinceMs: number, limits: Limits, step: ProgressStep, isDone: () => boolean): Promise<void> {

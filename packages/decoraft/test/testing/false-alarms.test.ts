@@ -78,6 +78,17 @@ describe('the check of progress', () => {
       await expect(createProgress(script).checkMajority()).rejects.toThrow('there is no leader');
     }));
 
+  it('does not wait for the repair of one voter among three', () =>
+    runScript(3, async (script) => {
+      const { cluster, world } = script;
+      const broken = cluster.nodes.slice(0, 2);
+      for (const node of broken) cluster.hold(node, 'killed');
+      await world.run(() => cluster.leader === undefined);
+      broken[0]!.repairEndMs = world.nowMs + 3_000;
+      world.after(3_000, 'mend', () => cluster.startAll());
+      await expect(createProgress(script).checkMajority()).rejects.toThrow('there is no leader');
+    }));
+
   it('waits for the packets that a slow link has delayed before it healed', () =>
     runScript(3, async (script) => {
       const heal = script.world.network.links.slow(() => true, 5_000);

@@ -35,6 +35,14 @@ export const SIMULATOR: readonly Mutation[] = [
     replace: ')',
   },
   {
+    name: 'the simulator waits for the repair of any node',
+    test: 'packages/decoraft/test/testing/false-alarms.test.ts',
+    title: 'does not wait for the repair of one voter among three',
+    file: 'packages/decoraft/src/testing/cluster.ts',
+    find: '...needed.map(',
+    replace: '...this.nodes.map(',
+  },
+  {
     name: 'the simulator restarts a leader while a dial hangs',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'a rolling restart waits for a dial',
