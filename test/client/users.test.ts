@@ -116,6 +116,17 @@ it('a logout frees the locks at once, and drops unread events and items', async 
   expect(await cluster.during(new Lock(await connectAs('bob'), 'locks', 'door').tryAcquire())).toBeDefined();
 });
 
+it('a query is not sent over the connection that reveals the next user', async () => {
+  const { cluster, link, notes, page, setUser } = await startSite('opaque');
+  setUser('bob');
+  link.cut();
+  await cluster.until('the page is offline', () => page.status === 'reconnecting');
+  const reading = catchError(notes.page({ limit: 1, after: 'piano' }));
+  expect(await cluster.during(reading)).toMatchObject(REFUSED);
+  expect(await cluster.during(notes.add('drums'))).toBe('bob');
+  expect(link.sentText).not.toContain('piano');
+});
+
 it('an interceptor cannot carry a command over to the next user', async () => {
   const gate = createDeferred<void>();
   const delay: Interceptor = (next) => async (request) => {
