@@ -32,6 +32,7 @@ import { JOBS, QUEUES, WORKERS } from './workload.js';
 const SHOWN_VIOLATIONS = 30;
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 
 const { minutes, seed } = parseOptions();
 const directory = await mkdtemp(join(tmpdir(), 'decoraft-soak-jobs-'));
