@@ -32,7 +32,7 @@ export const ROLLBACKS: readonly Mutation[] = [
     name: 'a new part keeps an index whose build has failed in its root',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: `${SOURCE}/features/split/feature.ts`,
-    find: ' || own.release > toActivatedOperations(other).release',
+    find: ' || own.release > other.release',
     replace: '',
   },
   {

@@ -8,11 +8,7 @@ import {
 } from '../../../protocol/index.js';
 import type { Message, RangeMessage } from '../../replica/common/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
-import {
-  type ActivatedOperations,
-  getApplication,
-  toActivatedOperations,
-} from '../../replica/machines/machine-versions.js';
+import { type ActivatedOperations, getApplication } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/registry/seams.js';
 import type { Session } from '../../replica/sessions/sessions.js';
 import type { Backlogs } from './backlogs.js';
@@ -108,12 +104,14 @@ export class Split extends SplitGroup implements Feature, Ownership {
     // The first entry of a new group would replace them.
     if (activations.semanticsVersion === undefined) return [];
     const copied = this.#listCopiedApplications().filter((application) => !this.#hasFailedBuild(application));
-    return this.#rootTargets.filter((definition) => {
-      const own = this.#replica.machines.findTarget(definition.machine)?.activated;
-      if (!copied.includes(this.#getApplication(definition))) return false;
-      if (this.isReady && own && own.version > definition.version) return false;
-      return JSON.stringify(own) !== JSON.stringify(definition);
-    });
+    const roots = this.#rootTargets.filter((root) => copied.includes(this.#getApplication(root)));
+    return roots
+      .map(({ activated }) => activated)
+      .filter((definition) => {
+        const own = this.#replica.machines.findTarget(definition.machine)?.activated;
+        if (this.isReady && own && own.version > definition.version) return false;
+        return JSON.stringify(own) !== JSON.stringify(definition);
+      });
   }
 
   /** Whether this part has failed to build the newest release, which the root has staged. Each try may pause it. */
@@ -125,10 +123,11 @@ export class Split extends SplitGroup implements Feature, Ownership {
   }
 
   /** The definitions that the root has after its staged switches. A part that does not serve yet stages nothing. */
-  get #rootTargets(): readonly MachineDefinition[] {
+  get #rootTargets(): readonly ActivatedOperations[] {
     const { entities, staged } = this.#exchange.root;
-    const next = this.isReady ? staged.map(({ activated }) => activated) : [];
-    return [...entities.filter(({ machine }) => !next.some((other) => other.machine === machine)), ...next];
+    const next = this.isReady ? staged : [];
+    const replaced = new Set(next.map(({ activated }) => activated.machine));
+    return [...entities.filter(({ activated }) => !replaced.has(activated.machine)), ...next];
   }
 
   /**
@@ -137,17 +136,16 @@ export class Split extends SplitGroup implements Feature, Ownership {
    */
   #listCopiedApplications(): readonly string[] {
     const { activations } = this.#replica.machines;
-    const mustCopy = (root: MachineDefinition): boolean => {
-      const own = activations.of(root.machine);
+    const mustCopy = (root: ActivatedOperations): boolean => {
+      const own = activations.of(root.activated.machine);
       const isAhead = !this.isReady && own !== undefined && isLater(own, root);
-      return isAhead || (root.rollback ?? own?.activated.rollback) !== undefined;
+      return isAhead || (root.activated.rollback ?? own?.activated.rollback) !== undefined;
     };
-    return this.#rootTargets.filter(mustCopy).map((definition) => this.#getApplication(definition));
+    return this.#rootTargets.filter(mustCopy).map((root) => this.#getApplication(root));
   }
 
-  #getApplication(definition: MachineDefinition): string {
-    const own = this.#replica.machines.activations.of(definition.machine);
-    return (own ?? toActivatedOperations(definition)).application;
+  #getApplication(root: ActivatedOperations): string {
+    return (this.#replica.machines.activations.of(root.activated.machine) ?? root).application;
   }
 
   sessionOpened(session: Session): void {
@@ -171,6 +169,6 @@ export class Split extends SplitGroup implements Feature, Ownership {
   }
 }
 
-function isLater(own: ActivatedOperations, other: MachineDefinition): boolean {
-  return own.activated.version > other.version || own.release > toActivatedOperations(other).release;
+function isLater(own: ActivatedOperations, other: ActivatedOperations): boolean {
+  return own.activated.version > other.activated.version || own.release > other.release;
 }

@@ -2,7 +2,6 @@ import { areEqualBytes, ByteReader, ByteWriter } from '../../../base/index.js';
 import {
   type EventPosition,
   isSystemMachine,
-  type MachineDefinition,
   type MachineId,
   readMany,
   type SessionId,
@@ -41,7 +40,7 @@ export class RootState implements EventSink {
   /** In a descendant: see {@link Settings.singles}. */
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   /** In a descendant: see {@link Settings.entities}. */
-  entities: readonly MachineDefinition[] = [];
+  entities: readonly ActivatedOperations[] = [];
   /** In a descendant: see {@link Settings.staged}. */
   staged: readonly ActivatedOperations[] = [];
   /** In a descendant: see {@link Settings.behaviours}. */
@@ -66,7 +65,7 @@ export class RootState implements EventSink {
     const settings =
       this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
-    this.entities = settings?.entities ?? [];
+    this.entities = settings?.entities.map(toActivatedOperations) ?? [];
     this.staged = settings?.staged.map(toActivatedOperations) ?? [];
     this.behaviours = settings && new Map(settings.behaviours);
     this.singles = indexByNames(settings?.singles.map(toActivatedOperations) ?? []);
