@@ -35,14 +35,16 @@ class Vandal {
 
   /** Waits until three voters have the text, because healing needs a majority. */
   maybeStrike(): void {
-    const holders = listReplicas(this.stage!).filter(
-      (raft) => raft.groupStatus.isVoter && this.#findFront(raft)?.text === INTACT,
-    );
-    const leader = holders.find(({ isLeader }) => isLeader);
+    const holders = listReplicas(this.stage!).flatMap((raft) => {
+      const front = raft.groupStatus.isVoter ? this.#findFront(raft) : undefined;
+      return front?.text === INTACT ? [{ raft, front }] : [];
+    });
+    const leader = holders.find(({ raft }) => raft.isLeader);
     if (!leader || holders.length < 3) return;
-    this.victim = this.#hitsLeader ? leader : choose(this.#run.random, holders);
-    if (this.#place === 'row') damageRows(this.victim.replica, 'plaque', INTACT, DAMAGED);
-    else this.#findFront(this.victim)!.text = DAMAGED;
+    const { front, raft } = this.#hitsLeader ? leader : choose(this.#run.random, holders);
+    this.victim = raft;
+    if (this.#place === 'row') damageRows(raft.replica, 'plaque', INTACT, DAMAGED);
+    else front.text = DAMAGED;
     this.#run.note();
   }
 
@@ -91,7 +93,13 @@ class Vandal {
       groupStatus.servingNode.snapshots.whenRestored()
     )
       return undefined;
-    return (getRawInstance(replica, 'plaque', this.key) as Plaque).front;
+    try {
+      return (getRawInstance(replica, 'plaque', this.key) as Plaque).front;
+    } catch (thrown) {
+      // Waking the entity runs its constructor, which `containment` may stop.
+      if (hasCode(thrown, 'ResourceExhausted')) return undefined;
+      throw thrown;
+    }
   }
 }
 
