@@ -132,6 +132,19 @@ describe('the option actAs', () => {
     await expect(invitations.mine()).rejects.toThrow(message);
   });
 
+  it.each(['all nodes', 'one follower'] as const)(
+    'only charges the shared account of the user if it names the role of a backend: %s',
+    async (path) => {
+      const pouches = PouchClient.entities(backends[path], 'pouches', as('hoarder', 'decoraft:backend'));
+      // Each part of the group admits one entity, also that of another user.
+      const deposits = ['a', 'b', 'c'].map((key) => pouches.get(key).pay(key));
+      await expect(Promise.all(deposits)).rejects.toThrow(
+        '"decoraft:shared:hoarder" would exceed its quota of 1',
+      );
+      expect((await Promise.allSettled(deposits)).map(({ status }) => status)).toContain('fulfilled');
+    },
+  );
+
   it('is refused by all that uses the session of the connection', async () => {
     const backend = backends['all nodes'];
     const pouches = PouchClient.entities(backend, 'pouches', as('ada'));

@@ -70,7 +70,7 @@ export const getUser = (principal: LoggedPrincipal | undefined): string | undefi
 
 const SHARED_ACCOUNT = 'decoraft:shared:';
 
-/** Returns the ID that pays for the shared timers which a user has started. */
+/** Returns the ID that pays for the shared timers which a user has started, and for a backend's work for her. */
 export const toSharedAccount = (user: string): string => SHARED_ACCOUNT + user;
 
 /** Returns the user of a shared account, and any other ID as it is. */

@@ -117,8 +117,12 @@ export interface ClusterInfo {
   /** The highest index in the node's log; above `commitIndex` while entries await a majority. */
   readonly lastIndex: number;
   readonly members: readonly MemberInfo[];
+  /** The number of sessions that all clients have in the group, and the group's limit `sessions`. */
+  readonly sessions: { readonly open: number; readonly limit: number };
   /** The numbers of the releases that the group runs, by machine name; empty if none. */
   readonly releases: Readonly<Record<string, number>>;
+  /** The same numbers by the name of each project or package. */
+  readonly applications: Readonly<Record<string, number>>;
   /** The versions of the machines' states, which only migrations raise. */
   readonly versions: Readonly<Record<string, number>>;
   /**
@@ -854,7 +858,7 @@ function createRequest(
 }
 
 function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupInfo): ClusterInfo {
-  const { appliedIndex, commitIndex, lastIndex, leader, term } = info;
+  const { appliedIndex, commitIndex, lastIndex, leader, sessions, term } = info;
   const roles = members.map((member) => ({ ...member, role: getRole(member, leader) }));
   const versions = Object.fromEntries(machines.map(({ name, version }) => [name, version]));
   return {
@@ -865,7 +869,11 @@ function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupIn
     appliedIndex,
     lastIndex,
     members: roles,
+    sessions,
     releases: Object.fromEntries(machines.map(({ name, release }) => [name, release])),
+    applications: Object.fromEntries(
+      info.applications.map(({ application, release }) => [application, release]),
+    ),
     versions,
     waiting,
   };

@@ -237,6 +237,7 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
+      sessions: { open: node.replica.sessions.size, limit: node.replica.limits.current.sessions },
       machines: node.replica.machines.activations.listed.map(({ machine, name, version }) => ({
         name,
         version,

@@ -13,6 +13,7 @@ import {
   PRINCIPAL_METADATA,
   type RequestedCall,
   toPrincipal,
+  toSharedAccount,
 } from '../../base/index.js';
 import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
@@ -181,14 +182,21 @@ export class AuthenticatedCaller implements Caller {
     if (!this.servesOthers)
       this.refuse(`act as another user: that needs the secret or the role ${BACKEND_ROLE}`);
     const principal = parsePrincipal(named);
-    if (this.node === undefined) this.#checkActing(principal);
+    if (this.node !== undefined) return this.#toCaller(principal);
+    this.#checkActing(principal);
+    if (!principal.roles.includes(BACKEND_ROLE)) return this.#toCaller(principal);
+    // The call keeps the rights of a backend, so it must not count as the user's own: she only pays for it.
+    return this.#toCaller({ id: toSharedAccount(principal.id), roles: principal.roles });
+  }
+
+  #toCaller(principal: Principal): AuthenticatedCaller {
     return new AuthenticatedCaller({ ...this.#identity, principal }, this.#scope);
   }
 
   /** A backend must gain no role by acting as a user, and must not escape `authorize`. */
   #checkActing(user: Principal): void {
     const action = `act as ${JSON.stringify(user.id)}`;
-    const reserved = [user.id, ...user.roles].find(isReserved);
+    const reserved = [user.id, ...user.roles.filter((role) => role !== BACKEND_ROLE)].find(isReserved);
     if (reserved !== undefined)
       this.refuse(`${action}: ${reserved} belongs to the cluster; name one of your users`);
     const { roles } = this.principal;
@@ -198,6 +206,12 @@ export class AuthenticatedCaller implements Caller {
       this.refuse(`${action} with the role ${missing}; add that role to the backend's own token`);
     this.checkAccess([BACKEND_ROLE], ACT_AS, () => [user]);
   }
+}
+
+/** Whether a request acts with the rights of a user, which only a node with authentication can check. */
+export function actsAsUser(metadata: Metadata): boolean {
+  const named = metadata[PRINCIPAL_METADATA];
+  return named !== undefined && !parsePrincipal(named).roles.includes(BACKEND_ROLE);
 }
 
 function parsePrincipal(json: string): Principal {

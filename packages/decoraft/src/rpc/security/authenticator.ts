@@ -2,6 +2,7 @@ import { ADMIN_ROLE, isReserved, type ThrottledLogger } from '../../base/index.j
 import {
   assertSynchronous,
   type Clock,
+  createRefusal,
   DecoraftError,
   getErrorMessage,
   getErrorMessageWithoutCode,
@@ -74,9 +75,12 @@ export interface SecurityOptions extends AccessRules {
   readonly auth?: OpenIdOptions | Authenticate | undefined;
   /**
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and
-   * fast. If it returns true or throws, the connection ends with its calls and event streams. The sessions of
+   * fast. If it returns true, the connection ends with its calls and event streams. The sessions of
    * a revoked principal end within 30 s, whatever their timeout. For a user that `actAs` names, it is
    * called for each request, and every second for each open stream.
+   *
+   * Throw if you cannot tell. The connection then ends too, but with `Unavailable`: the client stays logged in, and
+   * tries the other nodes.
    *
    * @param token Lets you revoke one token, or all that were issued before a time. `undefined` for a client
    *   without a signed token, for `actAs`, and for sessions, which outlive tokens.
@@ -141,13 +145,13 @@ export class Authenticator {
   }
 
   /**
-   * @throws DecoraftError `Unauthenticated`; `Unavailable` if `auth` or its provider fails. Both are logged.
+   * @throws DecoraftError `Unauthenticated`; `Unavailable` if `auth`, its provider or `isRevoked` fails. Both are logged.
    */
   async authenticate(proof: Proof): Promise<Identity> {
     try {
       const identity = await this.#identify(proof);
-      const reason = this.#findEnd(identity);
-      if (reason !== undefined) throw new DecoraftError('Unauthenticated', reason);
+      const refusal = this.#findEnd(identity);
+      if (refusal) throw refusal;
       return identity;
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
@@ -170,14 +174,14 @@ export class Authenticator {
 
   /** Returns and logs the reason why an open connection must end, if there is one. */
   review(identity: Identity, remoteAddress: string): string | undefined {
-    const reason = this.#findEnd(identity);
-    if (reason !== undefined) {
-      logRefusal(
-        this.#refusals,
-        `closed a connection of ${JSON.stringify(identity.principal.id)}: ${reason}`,
-        remoteAddress,
-      );
-    }
+    const refusal = this.#findEnd(identity);
+    if (!refusal) return undefined;
+    const reason = getErrorMessageWithoutCode(refusal);
+    logRefusal(
+      this.#refusals,
+      `closed a connection of ${JSON.stringify(identity.principal.id)}: ${reason}`,
+      remoteAddress,
+    );
     return reason;
   }
 
@@ -192,17 +196,21 @@ export class Authenticator {
     }
   }
 
-  #findEnd({ expiresAtMs, principal, token }: Identity): string | undefined {
-    if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
+  #findEnd({ expiresAtMs, principal, token }: Identity): DecoraftError | undefined {
+    if (!(this.#clock.now() < expiresAtMs)) return new DecoraftError('Unauthenticated', EXPIRED_TOKEN);
     return this.findRevocation(principal, token);
   }
 
-  /** Returns the reason why `isRevoked` locks a principal out, if it does. */
-  findRevocation(principal: Principal, token?: TokenInfo): string | undefined {
+  /** Returns `Unauthenticated` if `isRevoked` locks a principal out, and `Unavailable` if that function fails. */
+  findRevocation(principal: Principal, token?: TokenInfo): DecoraftError | undefined {
     const isRevoked = this.isRevoked(principal, token);
-    if (isRevoked === undefined) return "isRevoked() failed; see the server's log";
+    if (isRevoked === undefined)
+      return createRefusal('Unavailable', "isRevoked() failed; see the server's log");
     if (!isRevoked) return undefined;
-    return `${JSON.stringify(principal.id.slice(0, 40))} or its token is revoked; sign in again, or contact the operator`;
+    return new DecoraftError(
+      'Unauthenticated',
+      `${JSON.stringify(principal.id.slice(0, 40))} or its token is revoked; sign in again, or contact the operator`,
+    );
   }
 
   async #identify({ certificate, remoteAddress, token }: Proof): Promise<Identity> {

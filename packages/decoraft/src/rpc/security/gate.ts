@@ -16,14 +16,14 @@ import {
   type CallName,
   createRefusal,
   DecoraftError,
+  getAccountHolder,
   getErrorMessageWithoutCode,
   InputLimit,
   limitInput,
-  PRINCIPAL_METADATA,
 } from '../../base/index.js';
 import { type Metadata, NO_METADATA } from '../channel.js';
 import { type RpcLimits, toSharedLimits } from '../limits.js';
-import type { AuthenticatedCaller, Identity } from './access.js';
+import { actsAsUser, type AuthenticatedCaller, type Identity } from './access.js';
 import type { Authenticator, Proof } from './authenticator.js';
 import type { Account, Accounts } from './quotas.js';
 import { type Seat, Seats } from './seats.js';
@@ -126,7 +126,7 @@ export class Visitor {
   /** Counts a request until {@link Pass.end}. @throws DecoraftError `Overloaded`, and the refusals of `actAs`. */
   begin(metadata: Metadata = NO_METADATA): Pass {
     const caller = this.caller?.resolve(metadata);
-    if (!caller && metadata[PRINCIPAL_METADATA] !== undefined) {
+    if (!caller && actsAsUser(metadata)) {
       const message = 'actAs: this node has no authentication, so it checks no access rule';
       throw createRefusal('InvalidArgument', `${message}; set DECORAFT_SECRET on all nodes`);
     }
@@ -138,10 +138,9 @@ export class Visitor {
     return new Pass(this.#gate, caller, isActing);
   }
 
-  /** Returns `Unauthenticated` if the user that this backend has named is revoked. */
-  findRevocation({ principal }: AuthenticatedCaller): DecoraftError | undefined {
-    const reason = this.#gate.authenticator!.findRevocation(principal);
-    return reason === undefined ? undefined : new DecoraftError('Unauthenticated', reason);
+  /** Checks the user that this backend has named, like `Authenticator.findRevocation`. */
+  findRevocation({ principal: { id, roles } }: AuthenticatedCaller): DecoraftError | undefined {
+    return this.#gate.authenticator!.findRevocation({ id: getAccountHolder(id), roles });
   }
 
   /** Finds an API key that was deleted, or has lost a role. */

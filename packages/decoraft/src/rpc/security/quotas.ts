@@ -440,7 +440,7 @@ export class Accounts {
 
   #callOption(option: Extract<QuotasOption, Function>, principal: Principal): AccountQuotas | 'unlimited' {
     try {
-      const given = assertSynchronous(option({ id: getAccountHolder(principal.id), roles: principal.roles }));
+      const given = assertSynchronous(option(toHolder(principal)));
       if (given === undefined && isBackend(principal)) return 'unlimited';
       return given === 'unlimited' ? given : resolveQuotas(given);
     } catch (thrown) {
@@ -461,7 +461,13 @@ function createCpuReader(clock: Clock): (nowMs: number) => number {
   };
 }
 
-const isBackend = ({ roles }: Principal): boolean => roles.includes(BACKEND_ROLE);
+/** Returns the user of a shared account. If a backend has named her, its role is not hers. */
+function toHolder({ id, roles }: Principal): Principal {
+  const holder = getAccountHolder(id);
+  return { id: holder, roles: holder === id ? roles : roles.filter((role) => role !== BACKEND_ROLE) };
+}
+
+const isBackend = (principal: Principal): boolean => toHolder(principal).roles.includes(BACKEND_ROLE);
 
 const QUOTAS = is.numbers(
   DEFAULT_QUOTAS,

@@ -511,7 +511,7 @@ function explainAccount(account: string): string {
   const user = getAccountHolder(account);
   if (user === account) return '';
   return (
-    `. All shared timers that ${JSON.stringify(user)} has started use this account, with the quotas of that user. ` +
+    `. This account has the quotas of ${JSON.stringify(user)}, and pays for the shared timers and the login of that user. ` +
     'After raising those, run `decoraft work messages --retry --waiting --all`'
   );
 }
