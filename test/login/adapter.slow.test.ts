@@ -1,6 +1,6 @@
 /** The behaviour that the official suites leave out: races, constraints, and more records than fit into a page. */
 import { authMachines, decoraftAdapter } from '@decoraft/better-auth/server';
-import type { Where } from 'better-auth';
+import type { BetterAuthOptions, Where } from 'better-auth';
 import type { DBFieldAttribute } from 'better-auth/db';
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
@@ -59,6 +59,16 @@ describe('races', () => {
     expect(found?.text).toBe('new');
   });
 
+  it('repeats a transaction whose count has changed', async () => {
+    const { db, model } = open('capped');
+    await race(5, () =>
+      db.transaction(async (inner) => {
+        if ((await inner.count({ model })) < 2) await inner.create({ model, data: { rank: 0 } });
+      }),
+    );
+    expect(await db.count({ model })).toBe(2);
+  });
+
   it('checks the condition of a write when it applies', async () => {
     const { add, db, model, select } = open('limited');
     await add({ id: 'a' });
@@ -111,6 +121,30 @@ describe('constraints', () => {
     expect(error !== undefined).toBe(onDelete === 'restrict');
     const listTexts = async () => (await db.findMany<Item>({ model })).map(({ text }) => text);
     await expect.poll(listTexts, { timeout: 10_000 }).toEqual(remaining);
+  });
+});
+
+describe('expiry', () => {
+  const HOUR_MS = 3_600_000;
+  const options: BetterAuthOptions = {
+    rateLimit: { storage: 'database', customRules: { '/slow': { window: 7_200, max: 1 } } },
+    plugins: [{ id: 'test', schema: { invitation: { fields: { expiresAt: { type: 'date' } } } } }],
+  };
+
+  it.each([
+    { model: 'invitation', data: { expiresAt: new Date() }, expiry: { field: 'expiresAt', keepMs: HOUR_MS } },
+    {
+      model: 'rateLimit',
+      data: { key: 'k', count: 1 },
+      expiry: { field: 'lastRequest', keepMs: 3 * HOUR_MS },
+    },
+  ])('lets a record of $model expire', async ({ data, expiry, model }) => {
+    const write = vi.spyOn(AuthStoreClient.prototype, 'write');
+    onTestFinished(() => write.mockRestore());
+    const db = decoraftAdapter(cluster)(options);
+    const { id } = await db.create<object, Item>({ model, data });
+    expect(write.mock.calls[0]![0]).toMatchObject([{ model: { expiry } }]);
+    await db.delete({ model, where: [{ field: 'id', value: id }] });
   });
 });
 
@@ -177,6 +211,31 @@ describe('many records', () => {
     expect(await db.count({ model, where: [{ field: 'rank', operator: 'gte', value: 10 }] })).toBe(250);
     const last = await db.findMany<Item>({ model, offset: 257, sortBy: { field: 'text', direction: 'asc' } });
     expect(last.map(({ text }) => text)).toEqual(['rather', LONG, null]);
+  });
+
+  it('refuses a transaction that reads more records than its commit can check', async () => {
+    const readTwice = db.transaction(async (inner) => {
+      for (const field of ['rank', 'id'])
+        await inner.findMany({ model, limit: 300, sortBy: { field, direction: 'asc' } });
+    });
+    await expect(readTwice).rejects.toThrow(
+      'a transaction may read 500 records, but its search of many needs more',
+    );
+  });
+
+  it('leaves a large clean-up to the background', async () => {
+    const countLoads = watchLoads();
+    const limits = decoraftAdapter(cluster, { timeoutMs: 60_000 })({ rateLimit: { storage: 'database' } });
+    const nowMs = Date.now();
+    const addRow = (at: number) =>
+      limits.create({ model: 'rateLimit', data: { key: `k${at}`, count: 1, lastRequest: nowMs - at } });
+    await race(121, addRow);
+    await limits.deleteMany({
+      model: 'rateLimit',
+      where: [{ field: 'lastRequest', operator: 'lt', value: nowMs }],
+    });
+    expect(countLoads()).toBe(51);
+    await expect.poll(() => limits.count({ model: 'rateLimit' }), { timeout: 10_000 }).toBe(1);
   });
 
   it('deletes more records than one command may change', async () => {

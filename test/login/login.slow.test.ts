@@ -1,5 +1,6 @@
 /** Better Auth, a node and the connections of pages together. */
 import { authMachines, createLoginToken, Logouts } from '@decoraft/better-auth/server';
+import { createAuthMiddleware } from 'better-auth/api';
 import { connect } from 'decoraft/client';
 import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'decoraft/server';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
@@ -91,19 +92,58 @@ it('ends the access of a page at its logout, but not that of another device', as
   await phone.handbook.write('Still here');
 });
 
-it.each(['revocation', 'password'])(
-  'ends more sessions than Better Auth lists by default: %s',
-  async (name) => {
-    const { headers, id } = await signUp(auth, name);
-    const { adapter, internalAdapter } = await auth.$context;
-    await Promise.all(Array.from({ length: 110 }, () => internalAdapter.createSession(id)));
+it('ends the oldest login of a user who has too many, and stores only the start of her header', async () => {
+  const { id, page } = await createOwner('gil');
+  const headers = { 'user-agent': 'x'.repeat(15_000) };
+  const logIn = () => auth.api.signInEmail({ body: getCredentials('gil'), headers });
+  await Promise.all(Array.from({ length: 20 }, logIn));
+  const sessions = await (await auth.$context).internalAdapter.listSessions(id);
+  expect(sessions.map(({ userAgent }) => userAgent!.length)).toEqual(Array(20).fill(256));
+  await expectLockedOut(page);
+});
 
-    const { password } = getCredentials(name);
-    const body = { currentPassword: password, newPassword: 'battery staple', revokeOtherSessions: true };
-    if (name === 'password') await auth.api.changePassword({ headers, body });
-    else await auth.api.revokeOtherSessions({ headers });
-    const countSessions = () => adapter.count({ model: 'session', where: [{ field: 'userId', value: id }] });
-    await expect.poll(countSessions, { timeout: 10_000 }).toBe(1);
+it('gives no token to a session that a plug-in has made up, as the one for API keys does', async () => {
+  const { headers } = await signUp(auth, 'hal');
+  const login = (await auth.api.getSession({ headers }))!;
+  const madeUp = { ...login, session: { ...login.session, id: 'the ID of a key' } };
+  const hook = { matcher: () => true, handler: createAuthMiddleware(async () => madeUp) };
+  const withKeys = createAuth(cluster, { plugin: { id: 'keys', hooks: { before: [hook] } } });
+  expect(await withKeys.api.getSession({ headers })).toEqual(madeUp);
+  expect(await createLoginToken(withKeys, { headers, secret })).toBeUndefined();
+});
+
+it.each([
+  { change: 'nothing', role: 'owner', isValid: true },
+  { change: 'removal', role: 'member', isValid: false },
+  { change: 'ban', role: 'member', isValid: false },
+  { change: 'member', role: 'member', isValid: false },
+  { change: 'admin', role: 'owner', isValid: false },
+  { change: 'admin', role: 'member', isValid: true },
+] as const)(
+  "an owner's invitation of a new $role after $change: $isValid",
+  async ({ change, isValid, role }) => {
+    const [owner, sender, guest] = ['owner', 'sender', 'guest'].map((name) => `${name}-${change}-${role}`);
+    const { headers, organizationId } = await createOwner(owner!);
+    const [inviter, invitee] = [await signUp(auth, sender!), await signUp(auth, guest!)];
+    const member = await auth.api.addMember({ body: { userId: inviter.id, organizationId, role: 'owner' } });
+    const body = { organizationId, email: getCredentials(guest!).email, role };
+    const { id } = await auth.api.createInvitation({ headers: inviter.headers, body });
+
+    if (change === 'removal')
+      await auth.api.removeMember({ headers, body: { memberIdOrEmail: member.id, organizationId } });
+    if (change === 'ban')
+      await (await auth.$context).internalAdapter.updateUser(inviter.id, { banned: true });
+    if (change === 'member' || change === 'admin')
+      await auth.api.updateMemberRole({
+        headers,
+        body: { memberId: member.id, organizationId, role: change },
+      });
+
+    expect(await auth.api.listInvitations({ headers, query: { organizationId } })).toHaveLength(
+      Number(isValid),
+    );
+    const accepting = auth.api.acceptInvitation({ headers: invitee.headers, body: { invitationId: id } });
+    expect(await accepting.then(() => 'joined', String)).toMatch(isValid ? 'joined' : 'Invitation not found');
   },
 );
 
@@ -144,7 +184,7 @@ it('lets no user read or change the store', async () => {
     () => authRecords.get(`user/${id}`).read(),
     () => authRecords.byValue({ limit: 1 }),
     () => authStore.find({ model: 'user', where: [] }, undefined),
-    () => authLogouts.listLogouts(),
+    () => authLogouts.listLogouts(0),
     () => authStore.write([]),
   ];
   for (const call of calls) await expect(call()).rejects.toThrow('PermissionDenied');

@@ -8,14 +8,19 @@ import { expect, it } from 'vitest';
 import { Handbook, MemberDirectory } from './generated/operations.js';
 
 const HOUR_MS = 3_600_000;
-const model = { name: 'session', unique: [], references: [], expires: true };
+const model = {
+  name: 'session',
+  unique: [],
+  references: [],
+  expiry: { field: 'expiresAt', keepMs: HOUR_MS },
+};
 
 function createDirectory() {
   const directory = testMachine(new MemberDirectory(), { receivers: authMachines });
   const { authStore } = directory.$receivers;
   const inHours = (hours: number) => new Date(directory.$time + hours * HOUR_MS);
-  const addSession = (id: string) => {
-    const set = { id, token: new Secret('hush'), expiresAt: inHours(1) };
+  const addSession = (id: string, userId = 'ada') => {
+    const set = { id, userId, token: new Secret('hush'), expiresAt: inHours(1) };
     authStore.write([{ model, id, change: { kind: 'create', set } }]);
   };
   return { addSession, authStore, directory, inHours };
@@ -53,7 +58,7 @@ it('lists members in the order of joining', () => {
 it('shows no secret to other machines, or in its index', () => {
   const { addSession, directory } = createDirectory();
   addSession('s');
-  expect(directory.fields('session', 's')).toEqual(['id', 'expiresAt']);
+  expect(directory.fields('session', 's')).toEqual(['id', 'userId', 'expiresAt']);
   expect(JSON.stringify(directory.$receivers.authRecords.byValue({ limit: 10 }))).not.toContain('hush');
 });
 
@@ -75,5 +80,28 @@ it('keeps a logout for ten minutes', () => {
     authStore.write([{ model, id, change: { kind: 'delete', where: [] } }]);
     directory.$advance(599_000);
   }
-  expect(directory.$receivers.authLogouts.listLogouts()).toEqual(['second', 'third']);
+  const { authLogouts } = directory.$receivers;
+  const [second, third] = authLogouts.listLogouts(0);
+  expect([second![0], third![0]]).toEqual(['second', 'third']);
+  expect(authLogouts.listLogouts(third![1])).toEqual([third]);
+});
+
+it('keeps the newest 20 logins of a user, and logs the others out', () => {
+  const { addSession, authStore, directory } = createDirectory();
+  addSession('other', 'bob');
+  for (let count = 1; count <= 22; count++) {
+    addSession(`s${count}`);
+    directory.$advance(1);
+  }
+  expect(authStore.count('session', [])).toBe(21);
+  expect(directory.$receivers.authLogouts.listLogouts(0).map(([id]) => id)).toEqual(['s1', 's2']);
+});
+
+it('checks the condition of a clean-up again for each record', () => {
+  const { addSession, authStore, directory, inHours } = createDirectory();
+  addSession('s');
+  // The range of the index includes its bound, and the condition does not.
+  authStore.removeOlder('session', { field: 'expiresAt', operator: 'lt', values: [inHours(1)] });
+  directory.$advance(1);
+  expect(authStore.count('session', [])).toBe(1);
 });

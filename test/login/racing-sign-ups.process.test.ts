@@ -30,7 +30,7 @@ it.each([
     });
   const connections = await Promise.all(cluster.nodes.map(() => connect(cluster.addresses)));
   for (const connection of connections) onTestFinished(() => connection.close());
-  const servers = connections.map((connection) => createAuth(connection, waitForAll));
+  const servers = connections.map((connection) => createAuth(connection, { beforeHash: waitForAll }));
   const getBody = (racer: number) => ({ ...getCredentials(name), password: `password ${racer}` });
 
   const requests = Array.from({ length: RACERS }, (_, racer) =>

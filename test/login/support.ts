@@ -1,18 +1,24 @@
 import { decoraftAdapter } from '@decoraft/better-auth/server';
-import { betterAuth } from 'better-auth';
+import { betterAuth, type BetterAuthPlugin } from 'better-auth';
 import { admin, organization } from 'better-auth/plugins';
 import type { Cluster } from 'decoraft/client';
 
 const PASSWORD = 'correct horse';
 
-/** @param beforeHash Runs in each sign-up, between its search for the address and its commit. */
-export function createAuth(cluster: Cluster, beforeHash?: () => Promise<unknown>) {
+interface AuthOptions {
+  /** Runs in each sign-up, between its search for the address and its commit. */
+  readonly beforeHash?: () => Promise<unknown>;
+  readonly plugin?: BetterAuthPlugin;
+}
+
+export function createAuth(cluster: Cluster, { beforeHash, plugin = { id: 'none' } }: AuthOptions = {}) {
   return betterAuth({
     baseURL: 'http://127.0.0.1',
     secret: 'a2c7e1f04b9d4e6fa8b35c0d7e19f246-only-for-tests',
     database: decoraftAdapter(cluster, { timeoutMs: 60_000 }),
     emailAndPassword: {
       enabled: true,
+      sendResetPassword: async () => undefined,
       // A real hash takes a tenth of a second.
       password: {
         async hash(password) {
@@ -24,7 +30,7 @@ export function createAuth(cluster: Cluster, beforeHash?: () => Promise<unknown>
     },
     session: { cookieCache: { enabled: true } },
     rateLimit: { storage: 'database' },
-    plugins: [admin(), organization()],
+    plugins: [admin(), organization(), plugin],
     logger: { disabled: true },
     telemetry: { enabled: false },
   });

@@ -3,10 +3,12 @@
  *
  * - `store/` has the machines: an entity for each record, a machine that searches and changes them, and the logouts.
  * - `adapter/` translates the calls of Better Auth for these machines.
+ * - `queues.ts` shares the time of the web server among the callers of the login.
  * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster.
  *
  * @module
  */
 export { decoraftAdapter } from './adapter/adapter.js';
 export { machines as authMachines } from './generated/server.js';
+export { queueByAddress, queueByUser } from './queues.js';
 export { createLoginToken, type LoginTokenOptions, Logouts } from './tokens.js';

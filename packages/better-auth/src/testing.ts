@@ -42,7 +42,7 @@ export function testAuth(machine: TestedMachine): TestAuth {
     const { $principal } = machine;
     machine.$principal = { id: 'test', roles: ['decoraft:backend'] };
     try {
-      const model = { name, unique: [], references: [], expires: false };
+      const model = { name, unique: [], references: [] };
       return machine.$receivers.authStore.write([{ model, id, change }]).length > 0;
     } finally {
       machine.$principal = $principal;

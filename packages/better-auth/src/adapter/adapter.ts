@@ -8,9 +8,10 @@ import {
   type JoinConfig,
 } from 'better-auth/adapters';
 import type { Cluster } from 'decoraft/client';
-import { AuthStoreClient } from '../store/generated/auth-store.client.js';
 import type { Change } from '../store/records.js';
+import { ChargedStore } from './charged-store.js';
 import { type Database, DirectDatabase } from './database.js';
+import { withoutEndedInvitations } from './invitations.js';
 import { ModelMapping, type Row } from './model-mapping.js';
 import { runTransaction } from './transaction.js';
 
@@ -31,7 +32,8 @@ interface Statement {
 
 /**
  * Returns the option `database` of Better Auth, which keeps the records of all its plug-ins in the cluster. The nodes
- * must run `authMachines`. There are no tables to create or migrate.
+ * must run `authMachines`. There are no tables to create or migrate. Requests count towards the quotas of their users,
+ * and receive the status 429 above those.
  *
  * @param cluster A connection with the secret, or with the role `decoraft:backend`.
  * @param callOptions `timeoutMs` limits each call to the cluster; 10 s by default.
@@ -44,10 +46,10 @@ export function decoraftAdapter(
   cluster: Cluster,
   callOptions: { readonly timeoutMs?: number } = {},
 ): (options: BetterAuthOptions) => DBAdapter {
-  const store = new AuthStoreClient(cluster, 'authStore').with(callOptions);
+  const store = new ChargedStore(cluster, callOptions);
   return (options) => {
     const create = (database: Database, transaction: DBAdapter['transaction'] | false): DBAdapter =>
-      withAllSessions(
+      withoutEndedInvitations(
         createAdapterFactory({
           config: { adapterId: 'decoraft', adapterName: 'Decoraft', transaction },
           adapter: (helpers) => createMethods(store, database, helpers),
@@ -59,19 +61,10 @@ export function decoraftAdapter(
   };
 }
 
-/** Better Auth ends a list after 100 records by default, and `revokeOtherSessions` only revokes those that it lists. */
-function withAllSessions(adapter: DBAdapter): DBAdapter {
-  return {
-    ...adapter,
-    findMany: (search) =>
-      adapter.findMany(search.model === 'session' ? { ...search, limit: search.limit ?? Infinity } : search),
-  };
-}
-
-function createMethods(store: AuthStoreClient, database: Database, helpers: Helpers): CustomAdapter {
-  const { getDefaultFieldName, getDefaultModelName, schema } = helpers;
+function createMethods(store: ChargedStore, database: Database, helpers: Helpers): CustomAdapter {
+  const { getDefaultFieldName, getDefaultModelName, options, schema } = helpers;
   const getMapping = ({ model, modelKey }: Selection) =>
-    new ModelMapping(schema, modelKey ?? getDefaultModelName(model));
+    new ModelMapping(schema, modelKey ?? getDefaultModelName(model), options);
 
   async function find(search: Search): Promise<Row[]> {
     const { join = {}, limit, offset = 0, select, sortBy, where } = search;
@@ -121,9 +114,14 @@ function createMethods(store: AuthStoreClient, database: Database, helpers: Help
     }
   }
 
-  async function changeAll({ change, mapping: { model } }: Statement): Promise<number> {
+  async function updateAll({ change, mapping: { model } }: Statement): Promise<number> {
     const found = await database.find({ model: model.name, where: change.where });
     return (await database.change(model, found, change)).length;
+  }
+
+  function deleteAll(selection: Selection): Promise<number> {
+    const { change, mapping } = toDeletion(selection);
+    return database.deleteAll(mapping.model, change.where);
   }
 
   // The callers of these methods choose the types of the results.
@@ -131,7 +129,7 @@ function createMethods(store: AuthStoreClient, database: Database, helpers: Help
     async create({ data, ...selection }) {
       const mapping = getMapping(selection);
       const set = mapping.toFields(data);
-      const isNumeric = helpers.options.advanced?.database?.generateId === 'serial';
+      const isNumeric = options.advanced?.database?.generateId === 'serial';
       set['id'] ??= isNumeric ? await store.nextSerial() : crypto.randomUUID();
       await database.change(mapping.model, [set], { kind: 'create', set });
       return mapping.toRow(set) as never;
@@ -143,13 +141,13 @@ function createMethods(store: AuthStoreClient, database: Database, helpers: Help
     findOne: async (search) => ((await find({ ...search, limit: 1 }))[0] ?? null) as never,
     findMany: (search) => find(search) as never,
     update: (selection) => changeOne(toUpdate(selection, selection.update as Row)),
-    updateMany: (selection) => changeAll(toUpdate(selection, selection.update)),
+    updateMany: (selection) => updateAll(toUpdate(selection, selection.update)),
     incrementOne: (selection) => changeOne(toUpdate(selection, selection.set ?? {}, selection.increment)),
     consumeOne: (selection) => changeOne(toDeletion(selection)),
-    deleteMany: (selection) => changeAll(toDeletion(selection)),
+    deleteMany: deleteAll,
     async delete(selection) {
       // As in the adapters for SQL, this deletes every match.
-      if (selection.where.length > 0) await changeAll(toDeletion(selection));
+      if (selection.where.length > 0) await deleteAll(selection);
     },
   };
 }

@@ -1,5 +1,3 @@
-import { DUPLICATE } from '../store/constraints.js';
-import type { AuthStoreClient } from '../store/generated/auth-store.client.js';
 import { MAX_WRITES } from '../store/limits.js';
 import {
   type Change,
@@ -12,6 +10,7 @@ import {
   type Write,
 } from '../store/records.js';
 import type { Cursor, Page } from '../store/search.js';
+import type { ChargedStore } from './charged-store.js';
 
 /** The records, either as they are stored, or as a transaction has changed them. */
 export interface Database {
@@ -19,13 +18,15 @@ export interface Database {
   count(model: string, where: Condition[]): Promise<number>;
   /** Applies a change to each record, and returns the results. Skips the records that no longer match. */
   change(model: Model, records: readonly Fields[], change: Change): Promise<Fields[]>;
+  /** Deletes the records that match, and returns their number. */
+  deleteAll(model: Model, where: Condition[]): Promise<number>;
 }
 
 /** Commits each change at once. */
 export class DirectDatabase implements Database {
-  readonly #store: AuthStoreClient;
+  readonly #store: ChargedStore;
 
-  constructor(store: AuthStoreClient) {
+  constructor(store: ChargedStore) {
     this.#store = store;
   }
 
@@ -40,10 +41,24 @@ export class DirectDatabase implements Database {
   async change(model: Model, records: readonly Fields[], change: Change): Promise<Fields[]> {
     const writes = records.map((fields): Write => ({ model, id: getId(fields), change }));
     const results: Fields[] = [];
-    while (writes.length > 0)
-      results.push(...(await this.#store.write(writes.splice(0, MAX_WRITES)).catch(rethrow)));
+    while (writes.length > 0) results.push(...(await this.#store.write(writes.splice(0, MAX_WRITES))));
     return results;
   }
+
+  /** A clean-up of more than one command continues in the background, and returns the records that it has seen. */
+  async deleteAll(model: Model, where: Condition[]): Promise<number> {
+    const limit = isCleanUp(model, where) ? MAX_WRITES + 1 : undefined;
+    const found = await this.find({ model: model.name, where, limit });
+    if (found.length !== limit) return (await this.change(model, found, { kind: 'delete', where })).length;
+    await this.#store.removeOlder(model.name, where[0]!);
+    return limit;
+  }
+}
+
+/** Whether a deletion selects all records that have expired. Better Auth does that within any user's request. */
+function isCleanUp({ expiry }: Model, [only, ...others]: readonly Condition[]): boolean {
+  if (!only || others.length > 0 || only.field !== expiry?.field) return false;
+  return (only.operator === 'lt' || only.operator === 'lte') && Number(only.values[0]) <= Date.now();
 }
 
 /** Reads as many pages as the query needs. */
@@ -69,10 +84,4 @@ export function takeFirst(records: readonly Fields[], { limit, order }: Query): 
   return records
     .toSorted((one, other) => sign * compare(one[order.field], other[order.field]))
     .slice(0, limit);
-}
-
-/** Adds SQL's code to the error for a duplicate, by which Better Auth tells it from a failure of the database. */
-export function rethrow(error: Error): never {
-  if (!error.message.includes(DUPLICATE)) throw error;
-  throw Object.assign(new Error(error.message, { cause: error }), { code: '23505' });
 }

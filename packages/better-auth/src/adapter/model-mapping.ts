@@ -1,3 +1,4 @@
+import type { BetterAuthOptions } from 'better-auth';
 import type { BetterAuthDBSchema, DBFieldAttribute } from 'better-auth/db';
 import type { CleanedWhere } from 'better-auth/adapters';
 import { DecoraftError, Secret } from 'decoraft/client';
@@ -11,7 +12,13 @@ const UNMARKED_SECRET =
   /^(verification\.(identifier|value)|deviceCode\.\w+Code|apikey\.key|ssoProvider\.\w+Config)$|(token|secret|password|privateKey)$/i;
 
 /** Other models have an `expiresAt` too, but Better Auth still reads their expired records. */
-const EXPIRING_MODELS = new Set(['session', 'verification', 'deviceCode']);
+const EXPIRING_MODELS = new Set(['session', 'verification', 'deviceCode', 'invitation']);
+
+/** For this long, Better Auth can still tell a user that a code has expired, rather than that it is wrong. */
+const KEEP_EXPIRED_MS = 3_600_000;
+
+/** Better Auth stores this header with each login, at any length. */
+const MAX_USER_AGENT_LENGTH = 256;
 
 const ON_DELETE = {
   cascade: 'cascade',
@@ -30,7 +37,7 @@ export class ModelMapping {
   readonly #attributes: Readonly<Record<string, DBFieldAttribute>>;
   readonly #fieldsByColumn = new Map([['id', 'id']]);
 
-  constructor(schema: BetterAuthDBSchema, name: string) {
+  constructor(schema: BetterAuthDBSchema, name: string, options: BetterAuthOptions) {
     const { fields, indexes = [] } = schema[name]!;
     const unique = indexes.filter((index) => index.unique).map((index) => [...index.fields]);
     const references: Reference[] = [];
@@ -44,7 +51,7 @@ export class ModelMapping {
       references.push({ field, parentModel: parent.model, parentField: parent.field, onDelete });
     }
     this.#attributes = fields;
-    this.model = { name, unique, references, expires: EXPIRING_MODELS.has(name) };
+    this.model = { name, unique, references, expiry: findExpiry(name, options) };
   }
 
   toField(column: string): string {
@@ -98,10 +105,23 @@ export class ModelMapping {
       return this.#toValue(column, String(value));
     if (typeof value !== 'string') return value as Value;
     if (type === 'date') return new Date(value);
+    if (this.model.name === 'session' && field === 'userAgent') return value.slice(0, MAX_USER_AGENT_LENGTH);
     return returned === false || UNMARKED_SECRET.test(`${this.model.name}.${field}`)
       ? new Secret(value)
       : value;
   }
+}
+
+function findExpiry(model: string, { plugins = [], rateLimit = {} }: BetterAuthOptions): Model['expiry'] {
+  if (EXPIRING_MODELS.has(model)) return { field: 'expiresAt', keepMs: KEEP_EXPIRED_MS };
+  if (model !== 'rateLimit') return undefined;
+  const rules = [
+    rateLimit,
+    ...Object.values(rateLimit.customRules ?? {}),
+    ...plugins.flatMap((plugin) => plugin.rateLimit ?? []),
+  ];
+  const windows = rules.map((rule) => (typeof rule === 'object' ? (rule.window ?? 0) : 0));
+  return { field: 'lastRequest', keepMs: 1_000 * Math.max(...windows) + KEEP_EXPIRED_MS };
 }
 
 function toOperator(operator: CleanedWhere['operator'] = 'eq'): Condition['operator'] {

@@ -5,7 +5,6 @@
  */
 import { DecoraftError } from 'decoraft/client';
 import type { Read } from '../store/auth-store.machine.js';
-import type { AuthStoreClient } from '../store/generated/auth-store.client.js';
 import { MAX_CHECKED_RECORDS } from '../store/limits.js';
 import {
   applyChange,
@@ -19,13 +18,20 @@ import {
   type Write,
 } from '../store/records.js';
 import { type Cursor, type Page, toStamp } from '../store/search.js';
-import { collect, type Database, rethrow, takeFirst } from './database.js';
+import type { ChargedStore } from './charged-store.js';
+import { collect, type Database, takeFirst } from './database.js';
 
 /** Each conflict means that a rival has committed, so this many transactions can race for one record. */
 const MAX_ATTEMPTS = 50;
 
+interface ReadPage {
+  readonly query: Query;
+  readonly cursor: Cursor | undefined;
+  readonly page: Page;
+}
+
 export async function runTransaction<Result>(
-  store: AuthStoreClient,
+  store: ChargedStore,
   work: (database: Database) => Promise<Result>,
 ): Promise<Result> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
@@ -40,7 +46,7 @@ export async function runTransaction<Result>(
 }
 
 class Transaction implements Database {
-  readonly #store: AuthStoreClient;
+  readonly #store: ChargedStore;
   readonly #reads: Read[] = [];
   readonly #writes: Write[] = [];
   /** The written records by model and ID. A deleted record is `undefined`. */
@@ -48,27 +54,32 @@ class Transaction implements Database {
   #checkedRecords = 0;
   #hasEnded = false;
 
-  constructor(store: AuthStoreClient) {
+  constructor(store: ChargedStore) {
     this.#store = store;
   }
 
-  async find(query: Query): Promise<Fields[]> {
-    const written = this.#getWritten(query.model);
-    // Each written record may hide a stored one.
-    const wider = { ...query, limit: query.limit && query.limit + written.size };
-    const stored = await collect(wider, (cursor) => this.#readPage(wider, cursor));
-    const unchanged = stored.filter((fields) => !written.has(getId(fields)));
-    const own = [...written.values()].flatMap((fields) =>
-      fields && matches(fields, query.where) ? [fields] : [],
-    );
-    return takeFirst([...unchanged, ...own], query);
+  find(query: Query): Promise<Fields[]> {
+    return this.#find(query, (page) => {
+      if (this.#check(page)) return;
+      throw new DecoraftError(
+        'InvalidArgument',
+        `a transaction may read ${MAX_CHECKED_RECORDS} records, but its search of ${query.model} needs more; ` +
+          'narrow the search, or run it outside of the transaction',
+      );
+    });
   }
 
   async count(model: string, where: Condition[]): Promise<number> {
-    const stored = this.#getWritten(model).size === 0 ? await this.#store.count(model, where) : undefined;
-    // Finding the records lets the commit check them, unless they are too many.
-    if (stored !== undefined && stored > MAX_CHECKED_RECORDS) return stored;
-    return (await this.find({ model, where })).length;
+    const count = this.#getWritten(model).size === 0 ? await this.#store.count(model, where) : undefined;
+    if (count === undefined) return (await this.find({ model, where })).length;
+    this.#reads.push({ kind: 'count', model, where, count });
+    return count;
+  }
+
+  /** Has no limit, so that an organisation of any size can be deleted. The callback never sees these records. */
+  async deleteAll(model: Model, where: Condition[]): Promise<number> {
+    const found = await this.#find({ model: model.name, where }, (page) => this.#check(page));
+    return (await this.change(model, found, { kind: 'delete', where })).length;
   }
 
   async change(model: Model, records: readonly Fields[], change: Change): Promise<Fields[]> {
@@ -94,16 +105,31 @@ class Transaction implements Database {
   commit(): Promise<boolean> {
     this.#hasEnded = true;
     if (this.#writes.length === 0) return this.#store.isCurrent(this.#reads);
-    return this.#store.commit(this.#reads, this.#writes).catch(rethrow);
+    return this.#store.commit(this.#reads, this.#writes);
   }
 
-  async #readPage(query: Query, cursor: Cursor | undefined): Promise<Page> {
-    const page = await this.#store.find(query, cursor);
-    if (this.#checkedRecords + page.loaded <= MAX_CHECKED_RECORDS) {
-      this.#checkedRecords += page.loaded;
-      this.#reads.push({ query, cursor, stamp: toStamp(page) });
-    }
-    return page;
+  async #find(query: Query, onPage: (page: ReadPage) => void): Promise<Fields[]> {
+    const written = this.#getWritten(query.model);
+    // Each written record may hide a stored one.
+    const wider = { ...query, limit: query.limit && query.limit + written.size };
+    const stored = await collect(wider, async (cursor) => {
+      const page = await this.#store.find(wider, cursor);
+      onPage({ query: wider, cursor, page });
+      return page;
+    });
+    const unchanged = stored.filter((fields) => !written.has(getId(fields)));
+    const own = [...written.values()].flatMap((fields) =>
+      fields && matches(fields, query.where) ? [fields] : [],
+    );
+    return takeFirst([...unchanged, ...own], query);
+  }
+
+  /** Lets the commit check a page. Returns false if it has no room for that. */
+  #check({ cursor, page, query }: ReadPage): boolean {
+    if (this.#checkedRecords + page.loaded > MAX_CHECKED_RECORDS) return false;
+    this.#checkedRecords += page.loaded;
+    this.#reads.push({ kind: 'page', query, cursor, stamp: toStamp(page) });
+    return true;
   }
 
   #getWritten(model: string): Map<string, Fields | undefined> {

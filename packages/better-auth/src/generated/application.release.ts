@@ -3,43 +3,43 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_9adf5a15d582 } from '../releases/0001-9adf5a15d582.release.js';
-import { read as part_0008c5b8ae7e } from '../releases/parts/auth-logouts-class.0008c5b8ae7e.release.js';
-import { read as part_5460b6ad10e9 } from '../releases/parts/auth-logouts-machine-ts.5460b6ad10e9.release.js';
-import { read as part_73fe5e594c16 } from '../releases/parts/auth-record-class.73fe5e594c16.release.js';
-import { read as part_a98b551314bb } from '../releases/parts/auth-record-machine-ts.a98b551314bb.release.js';
-import { read as part_43b147c49ee0 } from '../releases/parts/auth-store-class.43b147c49ee0.release.js';
-import { read as part_4be9d2646dd1 } from '../releases/parts/auth-store-machine-ts.4be9d2646dd1.release.js';
-import { read as part_8f36427a22ed } from '../releases/parts/constraints-ts.8f36427a22ed.release.js';
+import { read as release2_ab0eef067c66 } from '../releases/0002-ab0eef067c66.release.js';
+import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
+import { read as part_dab392f3cfa3 } from '../releases/parts/auth-logouts-machine-ts.dab392f3cfa3.release.js';
+import { read as part_40dbc5fd1491 } from '../releases/parts/auth-record-class.40dbc5fd1491.release.js';
+import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
+import { read as part_366d839b4742 } from '../releases/parts/auth-store-class.366d839b4742.release.js';
+import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
+import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
-import { read as part_ef10c54caa78 } from '../releases/parts/limits-ts.ef10c54caa78.release.js';
-import { read as part_42e02eaaf001 } from '../releases/parts/plan-ts.42e02eaaf001.release.js';
+import { read as part_ce6011d15682 } from '../releases/parts/limits-ts.ce6011d15682.release.js';
+import { read as part_af81d1f45ff0 } from '../releases/parts/plan-ts.af81d1f45ff0.release.js';
 import { read as part_a97a1f6441e7 } from '../releases/parts/records-ts.a97a1f6441e7.release.js';
 import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073186.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: '9adf5a15d582',
-  number: 1,
+  id: 'ab0eef067c66',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_9adf5a15d582,
+    release2_ab0eef067c66,
   ],
   parts: {
-    '0008c5b8ae7e': part_0008c5b8ae7e,
-    '73fe5e594c16': part_73fe5e594c16,
-    '43b147c49ee0': part_43b147c49ee0,
-    'ef10c54caa78': part_ef10c54caa78,
-    '5460b6ad10e9': part_5460b6ad10e9,
+    '3593755420d4': part_3593755420d4,
+    '40dbc5fd1491': part_40dbc5fd1491,
+    '366d839b4742': part_366d839b4742,
+    'ce6011d15682': part_ce6011d15682,
+    'dab392f3cfa3': part_dab392f3cfa3,
     'a97a1f6441e7': part_a97a1f6441e7,
     '37a3b0da524f': part_37a3b0da524f,
-    'a98b551314bb': part_a98b551314bb,
-    '8f36427a22ed': part_8f36427a22ed,
-    '42e02eaaf001': part_42e02eaaf001,
+    'e455f4417806': part_e455f4417806,
+    '9e3cda02359f': part_9e3cda02359f,
+    'af81d1f45ff0': part_af81d1f45ff0,
     '1482ee073186': part_1482ee073186,
-    '4be9d2646dd1': part_4be9d2646dd1,
+    '32dc22710b76': part_32dc22710b76,
   },
 });

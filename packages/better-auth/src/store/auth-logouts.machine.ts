@@ -1,8 +1,7 @@
 import { cmd, qry, StateMachine } from 'decoraft';
-import { TOKEN_TTL_MS } from './limits.js';
+import { KEEP_LOGOUT_MS } from './limits.js';
 
-/** Outlasts the last token of a session, also if the clocks of the servers differ by minutes. */
-const KEEP_LOGOUT_MS = 2 * TOKEN_TTL_MS;
+export type Logout = [session: string, endedMs: number];
 
 /** The latest logouts, which each node follows to refuse their tokens. */
 export class AuthLogouts extends StateMachine {
@@ -12,9 +11,9 @@ export class AuthLogouts extends StateMachine {
   /** The time at which each session has ended, by its ID. The oldest comes first. */
   private logouts = new Map<string, number>();
 
-  /** Returns the IDs of the ended sessions, at least of those that may still have a valid token. */
-  @qry({ consistency: 'linearizable' }) listLogouts(): string[] {
-    return [...this.logouts.keys()];
+  /** Returns the sessions that have ended at or after a time, at least those that may still have a valid token. */
+  @qry({ consistency: 'linearizable' }) listLogouts(sinceMs: number): Logout[] {
+    return [...this.logouts].filter(([, endedMs]) => endedMs >= sinceMs);
   }
 
   @cmd({ internal: true }) addLogout(session: string): void {

@@ -1,10 +1,7 @@
 import { cmd, index, qry, ref, Secret, StateMachine, type TimerId } from 'decoraft';
 import { AuthLogouts } from './auth-logouts.machine.js';
 import { type KeyPart, toValueKey } from './keys.js';
-import { type Fields, getId, type Model, type Reference } from './records.js';
-
-/** For this long, Better Auth can still tell a user that a code has expired, rather than that it is wrong. */
-const KEEP_EXPIRED_MS = 3_600_000;
+import { type Condition, type Fields, getId, matches, type Model, type Reference } from './records.js';
 
 const USER_PREFIX = 'user/';
 
@@ -55,8 +52,11 @@ export class AuthRecord extends StateMachine {
     this.fields = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null));
     this.declareOwner(this.findOwner());
     if (this.expiry !== undefined) this.cancel(this.expiry);
-    const delayMs = this.getRemainingMs() + KEEP_EXPIRED_MS;
-    this.expiry = model.expires ? this.schedule(delayMs, 'remove') : undefined;
+    this.expiry = undefined;
+    if (!model.expiry) return;
+    // A user at her quota of timers must still be able to log in.
+    const { field, keepMs } = model.expiry;
+    this.expiry = this.scheduleReserved(this.getRemainingMs(field) + keepMs, 'remove');
   }
 
   /** Does nothing if the record is already gone, so a cascade may race with another deletion. */
@@ -64,6 +64,11 @@ export class AuthRecord extends StateMachine {
     if (this.hasChildren('refuse')) throw new Error(`other records refer to ${this.key}; delete those first`);
     this.announceRemoval();
     this.destroy();
+  }
+
+  /** For a deletion in the background: the record may have changed since it was selected. */
+  @cmd({ internal: true }) removeIf(where: Condition[]): void {
+    if (this.model === '' || matches(this.fields, where)) this.remove();
   }
 
   /** Clears the fields that refer to a deleted record. */
@@ -84,7 +89,7 @@ export class AuthRecord extends StateMachine {
 
   private announceRemoval(): void {
     // No token outlasts the expiry of its session.
-    if (this.model === 'session' && this.getRemainingMs() > 0)
+    if (this.model === 'session' && this.getRemainingMs('expiresAt') > 0)
       this.send(AuthLogouts).addLogout(getId(this.fields));
     if (this.hasChildren('cascade'))
       this.sendEach(AuthRecord, { index: 'byParent', prefix: [this.key, 'cascade'] }).remove();
@@ -96,7 +101,7 @@ export class AuthRecord extends StateMachine {
     return ref.asSystem(AuthRecord).byParent({ prefix: [this.key, onDelete], limit: 1 }).items.length > 0;
   }
 
-  private getRemainingMs(): number {
-    return Math.max(0, Number(this.fields['expiresAt'] ?? 0) - this.context.time);
+  private getRemainingMs(field: string): number {
+    return Math.max(0, Number(this.fields[field] ?? 0) - this.context.time);
   }
 }

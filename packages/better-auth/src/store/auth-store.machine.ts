@@ -2,7 +2,7 @@ import { cmd, qry, ref, StateMachine } from 'decoraft';
 import { AuthRecord } from './auth-record.machine.js';
 import { checkLength, checkUnique, createDuplicateError, resolveLinks } from './constraints.js';
 import { toRecordKey } from './keys.js';
-import { MAX_WRITES } from './limits.js';
+import { MAX_SESSIONS, MAX_WRITES } from './limits.js';
 import { countByIndex } from './plan.js';
 import {
   applyChange,
@@ -11,16 +11,15 @@ import {
   getId,
   matches,
   type Query,
+  toPlain,
   type Write,
 } from './records.js';
 import { type Cursor, type Page, readPage, toStamp } from './search.js';
 
-/** A page that a transaction has read. */
-export interface Read {
-  query: Query;
-  cursor: Cursor | undefined;
-  stamp: string;
-}
+/** A page or a number that a transaction has read. */
+export type Read =
+  | { kind: 'page'; query: Query; cursor: Cursor | undefined; stamp: string }
+  | { kind: 'count'; model: string; where: Condition[]; count: number };
 
 /**
  * Searches and changes the records for the adapter. The queries are linearizable,
@@ -41,9 +40,13 @@ export class AuthStore extends StateMachine {
     return countByIndex(model, where);
   }
 
-  /** Whether all pages still have the same results. */
+  /** Whether all reads still have the same results. */
   @qry({ consistency: 'linearizable' }) isCurrent(reads: Read[]): boolean {
-    return reads.every(({ cursor, query, stamp }) => toStamp(readPage(query, cursor)) === stamp);
+    return reads.every((read) =>
+      read.kind === 'page'
+        ? toStamp(readPage(read.query, read.cursor)) === read.stamp
+        : countByIndex(read.model, read.where) === read.count,
+    );
   }
 
   /** Applies up to {@link MAX_WRITES} writes. Returns the records of the writes that were not skipped. */
@@ -67,6 +70,13 @@ export class AuthStore extends StateMachine {
     return true;
   }
 
+  /** Deletes the records that meet a condition with the operator `lt` or `lte`, in the background. */
+  @cmd removeOlder(model: string, condition: Condition): void {
+    const { field, values } = condition;
+    const max = [model, field, toPlain(values[0])] as const;
+    this.sendEach(AuthRecord, { index: 'byValue', prefix: [model, field], max }).removeIf([condition]);
+  }
+
   /** Returns an ID for a record to which Better Auth has given none. */
   @cmd nextSerial(): number {
     return ++this.lastSerial;
@@ -88,7 +98,16 @@ function applyWrite(write: Write): Fields | undefined {
   checkUnique(model, before, after);
   if (change.kind === 'delete') record.remove();
   else record.save(model, after, resolveLinks(model, before, after));
+  if (change.kind === 'create' && model.name === 'session') endSurplusSession(String(after['userId']), key);
   return after;
+}
+
+/** Ends the oldest login of a user, if her new one is one too many. */
+function endSurplusSession(userId: string, newKey: string): void {
+  const { byValue } = ref.asSystem(AuthRecord);
+  const prefix = ['session', 'userId', userId] as const;
+  const others = byValue({ prefix, limit: MAX_SESSIONS + 1 }).items.filter(({ entity }) => entity !== newKey);
+  if (others.length >= MAX_SESSIONS) ref.asSystem(AuthRecord, others[0]!.entity).remove();
 }
 
 function getKey({ id, model }: Write): string {

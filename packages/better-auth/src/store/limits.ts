@@ -1,6 +1,12 @@
 /** The life of a token. A client fetches the next token after half of this time. */
 export const TOKEN_TTL_MS = 300_000;
 
+/** Outlasts the last token of a session, also if the clocks of the servers differ by minutes. */
+export const KEEP_LOGOUT_MS = 2 * TOKEN_TTL_MS;
+
+/** The logins of one user. A further one ends her oldest. Better Auth lists and revokes at most 100. */
+export const MAX_SESSIONS = 20;
+
 /** The writes of one command. Decoraft allows 100, but a node serves no other call meanwhile. */
 export const MAX_WRITES = 50;
 

@@ -42,8 +42,8 @@ export interface Model {
   /** The combinations of fields that no two records may share. */
   unique: string[][];
   references: Reference[];
-  /** Whether a record is deleted after its `expiresAt`. */
-  expires: boolean;
+  /** Set if a record is deleted `keepMs` after the time in its `field`. */
+  expiry?: { field: string; keepMs: number } | undefined;
 }
 
 /** An update or a deletion is skipped if the record no longer meets `where`. */

@@ -12,18 +12,18 @@ export const AuthLogouts: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthLogouts', {
-    id: '9c8eede2603a',
+    id: '6a40b587815c',
     fingerprint: {
       'command addLogout': '146e317792db',
       'field logouts': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      bundle: 'e32ef663f4ab',
+      bundle: 'cf7ae95e32cb',
     },
   }),
   isBuiltIn: true,
   sources: {
-    '../auth-logouts.machine.ts': '0802f8ab',
-    '../limits.ts': 'fd1d5298',
+    '../auth-logouts.machine.ts': 'b8e15be1',
+    '../limits.ts': '159becc8',
   },
 });
 export type AuthLogouts = Source;

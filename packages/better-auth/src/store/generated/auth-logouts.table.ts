@@ -4,6 +4,7 @@
 /** The operations of `AuthLogouts` and their types, for its client and for nodes. */
 export const TABLE = `
 machine AuthLogouts
-qry listLogouts(): string[]
+qry listLogouts(sinceMs: number): Logout[]
 internal cmd addLogout(session: string): void
+type Logout = [string, number]
 `;

@@ -21,22 +21,23 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: '6be707d9e37c',
+    id: '80abf19bb998',
     fingerprint: {
-      'command remove': 'e871d200db5f',
-      'command save': 'bd651ec25b29',
+      'command remove': 'eb9544f9126c',
+      'command removeIf': '15aaf6d36057',
+      'command save': '1d975a754d8c',
       'command unlink': '027abb7ee754',
       'field createdMs': '731e8a229f21',
       'field expiry': 'd25968d3a0f7',
       'field fields': 'd647d96cba36',
       'field links': '17b5f9153100',
       'field model': 'b133ce779030',
-      hooks: 'e66e083ba270',
+      hooks: '62d542c0b5d0',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
       'count byValue': '3',
       'calls AuthRecord.byParent': 'true',
-      bundle: '5db18d19ec7a',
+      bundle: 'd5843f26f281',
     },
   }),
   receiverNames: [
@@ -44,9 +45,9 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-record.machine.ts': '6fd6bb34',
+    '../auth-record.machine.ts': 'd932da77',
     '../keys.ts': 'e8a81bfc',
-    '../records.ts': 'faed8dd7',
+    '../records.ts': '0767fa58',
   },
 });
 export type AuthRecord = Source;

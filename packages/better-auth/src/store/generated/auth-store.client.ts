@@ -28,7 +28,7 @@ export class AuthStoreClient extends MachineClient {
   }
 
   /**
-   * Whether all pages still have the same results.
+   * Whether all reads still have the same results.
    * @see {@link AuthStore.isCurrent}
    */
   isCurrent(reads: Read[]): Promise<boolean> {
@@ -50,6 +50,14 @@ export class AuthStoreClient extends MachineClient {
    */
   commit(reads: Read[], writes: Write[]): Promise<boolean> {
     return this.command('commit', [reads, writes]);
+  }
+
+  /**
+   * Deletes the records that meet a condition with the operator `lt` or `lte`, in the background.
+   * @see {@link AuthStore.removeOlder}
+   */
+  removeOlder(model: string, condition: Condition): Promise<void> {
+    return this.command('removeOlder', [model, condition]);
   }
 
   /**

@@ -9,6 +9,7 @@ qry count(model: string, where: Condition[]): number | undefined
 qry isCurrent(reads: Read[]): boolean
 cmd write(writes: Write[]): Fields[]
 cmd commit(reads: Read[], writes: Write[]): boolean
+cmd removeOlder(model: string, condition: Condition): void
 cmd nextSerial(): number
 type Change = { kind: "create"; set: Fields } | { kind: "update"; where: Condition[]; set: Fields;
   increment: Record<string, number> } | { kind: "delete"; where: Condition[] }
@@ -17,13 +18,15 @@ type Condition = { field: string; operator: "in" | "not_in" | "lt" | "lte" | "gt
 type Cursor = { ranges: Range[]; isOrdered: boolean; after?: string | undefined }
 type Fields = Record<string, Value>
 type KeyPart = string | number | boolean | null
-type Model = { name: string; unique: string[][]; references: Reference[]; expires: boolean }
+type Model = { name: string; unique: string[][]; references: Reference[]; expiry?: { field: string;
+  keepMs: number } | undefined }
 type Order = { field: string; direction: "asc" | "desc" }
 type Page = { records: Fields[]; loaded: number; next: Cursor | undefined }
 type Query = { model: string; where: Condition[]; order?: Order | undefined; limit?: number | undefined }
 type Range = { prefix: [string, string] | ValueKey; min?: ValueKey; max?: ValueKey; startsWith?: string;
   reverse?: boolean }
-type Read = { query: Query; cursor: Cursor | undefined; stamp: string }
+type Read = { kind: "page"; query: Query; cursor: Cursor | undefined; stamp: string } | { kind: "count";
+  model: string; where: Condition[]; count: number }
 type Reference = { field: string; parentModel: string; parentField: string; onDelete: "cascade" | "clear" |
   "refuse" }
 type Value = string | number | boolean | Date | Secret | null
