@@ -174,7 +174,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   collections: [
     'releases',
     'generated support',
-    'barriers channels counter cron elections locks map queue rate-limits results semaphores set value',
+    'barriers channels counter cron elections locks map pages queue rate-limits results semaphores set value',
     'adapters http',
   ],
 };
@@ -197,11 +197,15 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen', 'better-auth'],
   'better-auth': ['better-auth'],
   'better-auth/adapters': ['better-auth'],
+  'better-auth/cookies': ['better-auth'],
+  'better-auth/node': ['better-auth'],
+  'better-auth/plugins/organization': ['better-auth'],
+  '@better-auth/core': ['better-auth'],
   // Fastify reports the end of a handler there, and a node announces itself to `decoraft dev`.
   'node:diagnostics_channel': ['collections', 'server', 'cli'],
   'socket.io-adapter': ['collections'],
-  // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
-  'node:timers/promises': ['collections'],
+  // Its timers can be unreferenced, so that neither the Socket.IO adapter nor the logouts keep a process alive.
+  'node:timers/promises': ['collections', 'better-auth'],
   eventemitter3: ['base'],
   '@aws-sdk/credential-provider-node': ['storage'],
   '@jridgewell/sourcemap-codec': ['project'],
@@ -213,7 +217,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   tinyglobby: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],
-  'node:http': ['rpc'],
+  // The login only imports its types.
+  'node:http': ['rpc', 'better-auth'],
   // `decoraft dev` sends lines to its nodes through a local socket.
   'node:net': ['rpc', 'cli'],
   'node:readline': ['cli'],
@@ -225,7 +230,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
-  'node:zlib': ['storage', 'host'],
+  'node:zlib': ['storage', 'host', 'collections'],
   // A server derives its limit for the arguments of users from that of the heap.
   'node:v8': ['rpc', 'sandbox', 'server', 'codegen'],
   'node:vm': ['sandbox', 'project', 'server'],
@@ -238,7 +243,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // The tools compare paths with those of TypeScript and Vite, and write them into files: always with slashes.
   pathe: ['codegen', 'cli'],
   // These only pass paths to the system, which may be those of network shares.
-  'node:path': ['sandbox', 'project', 'storage', 'entries', 'cli/paths.ts'],
+  'node:path': ['sandbox', 'project', 'storage', 'entries', 'cli/paths.ts', 'collections'],
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'codegen', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],

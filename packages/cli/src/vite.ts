@@ -3,7 +3,8 @@
  *
  * `@decoraft/cli/vite`: add `plugins: [decoraft()]` to `vite.config.ts`. Generates when vite starts and, in a
  * dev server, after every change of an input file. Problems appear in the terminal and the browser overlay,
- * and fail a build. Also makes vite and vitest compile decorators, and can run a program with nodes.
+ * and fail a build. A build names its release in `decoraft-page.json`, for `servePage`, and in a `<meta>` element.
+ * Also makes vite and vitest compile decorators, and can run a program with nodes.
  */
 import {
   createGenerator,
@@ -68,6 +69,7 @@ export interface ViteError {
 
 export interface BuildContext {
   addWatchFile(path: string): void;
+  emitFile(file: { type: 'asset'; fileName: string; source: string }): unknown;
   warn(warning: ViteError): void;
   error(error: ViteError): never;
 }
@@ -80,6 +82,7 @@ export interface DecoraftPlugin {
   configResolved(config: ViteConfig): void;
   configureServer(server: ViteServer): Promise<void>;
   buildStart(this: BuildContext): void;
+  transformIndexHtml(): { tag: string; attrs: Record<string, string>; injectTo: 'head' }[];
   buildEnd(): Promise<void>;
 }
 
@@ -135,6 +138,8 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
 /** Creates the plugin. It starts when vite has resolved its configuration. */
 export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
   let run: Run | undefined;
+  /** Only a build has a release. */
+  let release: number | undefined;
   const getRun = (): Run => {
     if (!run) throw new Error('decoraft: vite has not called configResolved');
     return run;
@@ -156,6 +161,16 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
       for (const path of result.inputs) this.addWatchFile(path);
       for (const warning of warnings) this.warn(warning);
       if (error) this.error(error);
+      if (!result.application) return;
+      release = result.application.number;
+      const source = JSON.stringify({ application: result.application.name, release, builtMs: Date.now() });
+      this.emitFile({ type: 'asset', fileName: 'decoraft-page.json', source });
+    },
+    transformIndexHtml() {
+      if (release === undefined) return [];
+      return [
+        { tag: 'meta', attrs: { name: 'decoraft-release', content: String(release) }, injectTo: 'head' },
+      ];
     },
     buildEnd: async () => run?.end(),
   };

@@ -17,6 +17,7 @@
  * - `cron/`: schedules; `cron-times.ts` computes due times.
  * - `rate-limits/`: windows and token buckets.
  * - `results/`: `cache.ts` and `idempotency-keys.ts` share one machine and `single-flight.ts`.
+ * - `pages/`: the builds of a web page; start with `serve-page.ts`.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
  * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels/`.
  *
@@ -30,6 +31,7 @@ import './cron/generated/operations.js';
 import './elections/generated/operations.js';
 import './locks/generated/operations.js';
 import './map/generated/operations.js';
+import './pages/generated/operations.js';
 import './queue/generated/operations.js';
 import './rate-limits/generated/operations.js';
 import './results/generated/operations.js';
@@ -46,6 +48,7 @@ export { Elections } from './elections/elections.machine.js';
 export { Locks } from './locks/locks.machine.js';
 export type { KeyPage, MapChange, MapEntry, MapPage, RemovalReason, SetOptions } from './map/map-index.js';
 export type { PageOptions } from './support/checks.js';
+export { Pages } from './pages/pages.machine.js';
 export { Queues } from './queue/queues.machine.js';
 export { ReplicatedMap } from './map/replicated-map.machine.js';
 export { ReplicatedSet, type ValuePage, type ValuePageOptions } from './set/replicated-set.machine.js';
