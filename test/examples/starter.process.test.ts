@@ -26,7 +26,7 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
     expect(code, output + errors).toBe(0);
   }
 
-  const url = await startServer(project);
+  const { server, url } = await startServer(project);
   const ada = await signUp(url, 'ada');
   const grace = await signUp(url, 'grace');
   const eve = await signUp(url, 'eve');
@@ -36,9 +36,9 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   const invitationId = await readId(ada('organization/invite-member', invitee));
 
   // Any user could have signed up with Grace's address, so no route may show the ID of her invitation.
-  expect((await grace('organization/list-user-invitations')).status).toBe(403);
+  expect((await grace('organization/list-user-invitations')).status).toBe(404);
   for (const route of ['list-invitations', 'get-full-organization'])
-    expect((await ada(`organization/${route}?organizationId=${organizationId}`)).status).toBe(403);
+    expect((await ada(`organization/${route}?organizationId=${organizationId}`)).status).toBe(404);
   expect((await eve('organization/accept-invitation', { invitationId })).status).toBe(403);
   expect((await grace('organization/accept-invitation', { invitationId: withdrawnId })).status).toBe(400);
   const accepted = await grace('organization/accept-invitation', { invitationId });
@@ -49,7 +49,14 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   const promotion = { organizationId, memberId: member.id, role: 'owner' };
   expect((await grace('organization/update-member-role', promotion)).status).toBe(403);
   expect((await ada('organization/update-member-role', promotion)).status).toBe(200);
-  await readId(grace('organization/invite-member', { ...invitee, email: 'alan@example.org' }));
+  const alansId = await readId(
+    grace('organization/invite-member', { ...invitee, email: 'alan@example.org' }),
+  );
+
+  // Her invitation of Alan ends with her membership.
+  const alan = await signUp(url, 'alan');
+  await ada('organization/remove-member', { organizationId, memberIdOrEmail: member.id });
+  expect((await alan('organization/accept-invitation', { invitationId: alansId })).status).toBe(400);
 
   expect(await findLoginAddress(url, '127.0.0.3', '')).toBe('127.0.0.3');
   expect(await findLoginAddress(url, '127.0.0.3', '192.0.2.1')).toBe('127.0.0.3');
@@ -70,7 +77,26 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   for (const page of [{ after: next }, { through: next }])
     expect(JSON.stringify(await listAsEve(page))).not.toContain('Secret');
 
-  expect((await eve('update-user', { name: 'x'.repeat(5_000) })).status).toBe(413);
+  expect((await eve('organization/create', { name: 'x'.repeat(5_000), slug: 'x' })).status).toBe(413);
+  expect((await eve('get-session', undefined, { 'user-agent': 'x'.repeat(9_000) })).status).toBe(431);
+  expect((await eve('list-sessions')).status).toBe(404);
+  const detour = { 'x-forwarded-proto': 'http://host/api/auth/list-sessions?' };
+  expect(await (await eve('get-session', undefined, detour)).json()).toHaveProperty('user');
+
+  // Each user has at most three links. A development server prints its mails.
+  for (const name of ['eve', 'eve', 'eve', 'eve', 'unknown', 'alan'])
+    expect((await alan('request-password-reset', { email: `${name}@example.org` })).status).toBe(200);
+  await expect.poll(() => server.output).toContain('Mail to alan');
+  const tokens = server.output.match(/(?<=app\.example\.org\/reset#)\S+/g)!;
+  expect(tokens).toHaveLength(4);
+  expect((await alan('reset-password', { token: tokens[0], newPassword: 'a new password' })).status).toBe(
+    200,
+  );
+  expect((await eve('../token', {})).status).toBe(401);
+  expect((await alan('sign-in/email', { email: 'eve@example.org', password: 'a new password' })).status).toBe(
+    200,
+  );
+
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
   expect(await sendMalformedUpgrade(url, '/metrics')).toContain('This port serves');
 }, 300_000);
@@ -84,7 +110,7 @@ function read(path: string): string {
   return readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 }
 
-async function startServer(project: Workspace): Promise<string> {
+async function startServer(project: Workspace): Promise<{ server: Running; url: string }> {
   const { node, web } = await freePeers(['node', 'web']);
   const variables = `PAGE_ORIGIN=${ORIGIN}\nPORT=${web!.split(':')[1]}\nDECORAFT_LISTEN=${node}\nTRUSTED_PROXIES=${PROXY}\n`;
   project.write('.env', project.read('.env') + variables);
@@ -96,16 +122,16 @@ async function startServer(project: Workspace): Promise<string> {
       () => server.errors,
     );
   await expect.poll(probe, { interval: 1, timeout: 90_000 }).toBe(200);
-  expect((await fetch(`http://${web}/api/auth/ok`)).status).toBe(200);
-  return `http://${web}`;
+  expect((await fetch(`http://${web}/api/auth/get-session`)).status).toBe(401);
+  return { server, url: `http://${web}` };
 }
 
 /** Returns a function that calls a route of Better Auth with the cookie of a new user. */
 async function signUp(url: string, name: string) {
   const headers = { 'content-type': 'application/json', origin: ORIGIN, cookie: '' };
-  const call = (route: string, body?: object) =>
+  const call = (route: string, body?: object, otherHeaders = {}) =>
     fetch(`${url}/api/auth/${route}`, {
-      headers,
+      headers: { ...headers, ...otherHeaders },
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     });
   const response = await call('sign-up/email', {

@@ -1,5 +1,8 @@
+# All nodes must run the same Node.js, which could otherwise change with each build: see "Upgrade Node.js" in the docs.
+ARG NODE_VERSION=22.24.0
+
 # The whole project. Operators run `npx decoraft` in this stage, because the final image lacks that command.
-FROM node:22-slim AS build
+FROM node:${NODE_VERSION}-slim AS build
 WORKDIR /app
 # Before `npm ci`, because package.json may name tarballs in vendor/.
 COPY . .
@@ -12,7 +15,7 @@ RUN npx tsc --noEmit false --rootDir src --outDir dist
 FROM build AS pruned
 RUN npm prune --omit=dev
 
-FROM node:22-slim
+FROM node:${NODE_VERSION}-slim
 WORKDIR /app
 COPY --from=pruned /app/package.json ./
 COPY --from=pruned /app/node_modules node_modules

@@ -218,9 +218,9 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'starter: every route of a team is open',
     test: 'test/examples/starter.process.test.ts',
-    file: 'packages/cli/templates-react/src/server/auth.ts',
-    find: '!TEAM_ROUTES.includes(path)',
-    replace: 'TEAM_ROUTES.length === 0',
+    file: 'packages/cli/templates-react/src/server/web.ts',
+    find: 'api.all(userPaths,',
+    replace: "api.all([...userPaths, '/auth/organization/*path'],",
   },
   {
     name: 'starter: a malformed upgrade reads the metrics',
@@ -233,8 +233,8 @@ export const USERS: readonly Mutation[] = [
     name: 'starter: a caller chooses her address',
     test: 'test/examples/starter.process.test.ts',
     file: 'packages/cli/templates-react/src/server/web.ts',
-    find: '= request.ip',
-    replace: '??= request.ip',
+    find: "'x-forwarded-for': request.ip",
+    replace: "'x-forwarded-for': request.get('x-forwarded-for') ?? request.ip",
   },
   {
     name: 'starter: ready before the web server',
@@ -242,13 +242,6 @@ export const USERS: readonly Mutation[] = [
     file: 'packages/cli/templates-react/src/node.ts',
     find: "'not-serving'",
     replace: "'serving'",
-  },
-  {
-    name: 'login: a revocation ends only 100 sessions',
-    test: 'test/login/login.slow.test.ts',
-    file: 'packages/better-auth/src/adapter/adapter.ts',
-    find: 'search.limit ?? Infinity',
-    replace: 'search.limit ?? 100',
   },
   {
     name: 'starter: the login reads large bodies',

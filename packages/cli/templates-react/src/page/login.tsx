@@ -3,7 +3,7 @@ import { AuthForm } from './auth-form.js';
 import { auth } from './auth.js';
 
 export function Login() {
-  const [isNew, setIsNew] = useState(true);
+  const [isNew, setIsNew] = useState(location.search !== '?login');
 
   async function logIn({ name, email, password }: Record<string, string>) {
     if (isNew) await auth.signUp.email({ name, email, password });
@@ -36,6 +36,7 @@ export function Login() {
         <button className="primary">{isNew ? 'Sign up' : 'Log in'}</button>
       </AuthForm>
       <button onClick={() => setIsNew(!isNew)}>{isNew ? 'I have an account' : 'I need an account'}</button>
+      {!isNew && <a href="/reset">I forgot my password</a>}
     </main>
   );
 }

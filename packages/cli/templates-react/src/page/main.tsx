@@ -3,20 +3,23 @@ import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { createAppClient } from '../generated/client.js';
 import { App } from './app.js';
-import { auth, fetchToken } from './auth.js';
+import { fetchToken, fetchUser } from './auth.js';
 import { Login } from './login.js';
+import { Reset } from './reset.js';
+import { reloadAfterRollback } from './rollback.js';
 
 const RETRY_MS = 2_000;
 const root = createRoot(document.querySelector('#root')!);
 
 async function openPage() {
-  const login = await auth.getSession();
-  if (!login) return <Login />;
+  if (location.pathname === '/reset') return <Reset />;
+  const user = await fetchUser();
+  if (!user) return <Login />;
   const address = `${location.origin.replace('http', 'ws')}/db`;
   const cluster = await connect([address], { token: fetchToken });
   // The login has ended or changed, perhaps in another tab.
   cluster.on('reset', () => location.reload());
-  return <App app={createAppClient(cluster)} user={login.user} />;
+  return <App app={createAppClient(cluster)} user={user} />;
 }
 
 async function start() {
@@ -29,4 +32,5 @@ async function start() {
   }
 }
 
+reloadAfterRollback();
 await start();
