@@ -28,6 +28,7 @@ const EXPENSE = 'guide/workflows.md: Budget, Expense';
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'guide/users.md: wallets.ts': [PACKED, 'wallets.ts'],
   'guide/users.md: act-as.ts': [PACKED, 'act-as.ts'],
+  'guide/users.md: visitor.ts': [PACKED, 'visitor.ts'],
   'reference/permissions.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
     '../../packages/decoraft/test/rpc/security.slow.test.ts',
@@ -191,6 +192,16 @@ attack('guide/users.md: Posts', 'only an editor publishes, and not the post of a
   expect(() => posts.publish('spam')).toThrow(DENIED);
   posts.$principal = user('eve', 'editor');
   expect(() => posts.publish('hello')).toThrow('another author');
+});
+
+attack('guide/users.md: Concert', 'a visitor reads only what is announced, and cannot edit', () => {
+  const concerts = open(entities(printed.Concert), user('ada', 'editor'));
+  concerts.get('may').edit('Bach', true);
+  concerts.get('june').edit('a surprise', false);
+  concerts.$principal = user('decoraft:visitor');
+  expect([concerts.get('may').getTitle(), concerts.get('june').getTitle()]).toEqual(['Bach', undefined]);
+  expect(concerts.byTitle({ limit: 9 }).items).toMatchObject([{ key: 'Bach' }]);
+  expect(() => concerts.get('june').edit('mine', true)).toThrow('Unauthenticated');
 });
 
 attack('guide/users.md: Wallet', 'a user cannot take or create coins', () => {

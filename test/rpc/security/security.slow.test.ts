@@ -272,10 +272,14 @@ it('every built-in method has the documented permissions for every role', async 
   const cluster = createCluster();
   // The test reads each refusal before the log, which keeps only 100 of them in ten seconds.
   using refusals = vi.spyOn(ThrottledLogger.prototype, 'logOnce');
-  await cluster.startAll({ membership: true, groups: {}, services: {}, quotas: () => 'unlimited' }, ['a']);
+  await cluster.startAll(
+    { membership: true, groups: {}, services: {}, quotas: () => 'unlimited', visitors: {} },
+    ['a'],
+  );
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [
+      {},
       { token: await cluster.createToken('eve', 'editor', 'node', 'admin', 'backend') },
       { token: await cluster.createToken('root', 'decoraft:admin') },
       { secret: cluster.secret },
@@ -306,7 +310,8 @@ it('every built-in method has the documented permissions for every role', async 
         const isRefused = refusals.mock.calls.some(([line]) =>
           line.includes(`may not call ${service.name}.${name}:`),
         );
-        if (isRefused && kind !== 'one-way') expect(code).toBe(DENIED);
+        if (isRefused && kind !== 'one-way')
+          expect(code).toBe(channel === callers[0] ? 'Unauthenticated' : DENIED);
         allowed.push(!isRefused);
       }
       addRow(service.name, name, allowed);

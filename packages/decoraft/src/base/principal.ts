@@ -5,8 +5,9 @@ import { escapeControls } from './safe-text.js';
 /** An authenticated user or program. */
 export interface Principal {
   /**
-   * The subject of its token. IDs that start with `decoraft:` are reserved for nodes and holders of the
-   * secret.
+   * The subject of its token. IDs that start with `decoraft:` are reserved for nodes, holders of the secret and
+   * visitors. In a query, every visitor has the ID `decoraft:visitor`. The options of a node see
+   * `decoraft:visitor:ADDRESS`.
    */
   readonly id: string;
   /**
@@ -120,6 +121,17 @@ export const ANONYMOUS: Principal = /* @__PURE__ */ Object.freeze({
   roles: /* @__PURE__ */ Object.freeze([]),
 });
 
+const VISITOR = 'decoraft:visitor';
+
+/** Whether an ID is that of a caller without credentials. Also takes the other sources of work, such as numbers. */
+export const isVisitor = (id: unknown): boolean => typeof id === 'string' && id.startsWith(VISITOR);
+
+/** Each address pays for itself, but all act under one ID, so that they share the results of live queries. */
+export const toVisitor = (id: string): LoggedPrincipal =>
+  Object.freeze({ id, roles: ANONYMOUS.roles, actor: VISITOR });
+
+export const getVisitorId = (address: string): string => `${VISITOR}:${address}`;
+
 /** The role of operators, nodes and holders of the secret. */
 export const ADMIN_ROLE = 'decoraft:admin';
 
@@ -183,6 +195,12 @@ export function toRoles(roles: unknown, what: string): readonly string[] {
 /** The role that every authenticated principal has. */
 export const EVERY_USER = '*';
 
+/** The roles of a public query. {@link toRoles} refuses the second, so no other method and no token can have it. */
+export const PUBLIC_ROLES: readonly string[] = [EVERY_USER, VISITOR];
+
+/** Whether these are the roles of a public query. */
+export const isPublic = (roles: readonly string[] | undefined): boolean => roles?.includes(VISITOR) === true;
+
 /** The operation or method that a call names. */
 export interface CallName {
   readonly kind: 'cmd' | 'qry' | 'sub' | 'rpc';
@@ -207,13 +225,15 @@ export interface RequestedCall extends CallName {
  *
  * - A list: principals with one of these roles, if `authorize` agrees, and those with the role `decoraft:admin`.
  * - `undefined`: the same with the server's `roles` or `defaultRoles`; without those, only `decoraft:admin`.
- * - `authenticated`: every principal, regardless of the server's rules.
+ * - `authenticated`: every principal but visitors, regardless of the server's rules.
+ * - `anyone`: the same, and visitors. For the requests that carry queries, each of which is checked again.
  * - `node`: only connections with the certificate of a node.
  */
-export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
+export type Access = readonly string[] | 'anyone' | 'authenticated' | 'node' | undefined;
 
 /**
- * Returns the current caller if it may make the call, and throws `PermissionDenied` otherwise.
+ * Returns the current caller if it may make the call. Otherwise throws `PermissionDenied`, or `Unauthenticated` for
+ * a visitor.
  *
  * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the
  *   arguments of a user. Its errors are passed on.
@@ -227,7 +247,7 @@ export interface CheckAccess {
 /** Whether a role may touch every key, whatever the access rule of an entity or index says. */
 export const isTrusted = (role: string): boolean => role === ADMIN_ROLE || role === BACKEND_ROLE;
 
-/** Returns the reason why a principal may not call a method with these roles; `undefined` if it may. */
+/** Returns the reason why a principal with credentials may not call a method with these roles, if there is one. */
 export function findMissingRole(principal: Principal, roles: readonly string[]): string | undefined {
   const isAllowed = (role: string): boolean => role === ADMIN_ROLE || roles.includes(role);
   if (roles.includes(EVERY_USER) || principal.roles.some(isAllowed)) return undefined;

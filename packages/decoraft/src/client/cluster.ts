@@ -474,7 +474,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /**
    * Calls the `token` function of `connect` now. Call this as soon as the user has logged in or out. If the
    * function throws or has no token, the status becomes `unauthenticated`. That and another user cause a `reset`
-   * of the connections to all groups, while a new token of the same user disturbs nothing.
+   * of the connections to all groups, while a new token of the same user disturbs nothing. With `allowVisitor`, a
+   * client without a token stays connected as a visitor, which counts as another user.
    *
    * Calls that are made meanwhile wait, and then run as the new user. They reject with `Cancelled` if this
    * method is called again before that.

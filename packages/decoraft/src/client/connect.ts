@@ -33,6 +33,12 @@ import { checkMetadata, isSignal, type Metadata } from './connection/options.js'
 
 /** Options of {@link connect}; all have defaults. */
 export interface ConnectOptions extends ClientCredentials {
+  /**
+   * If true, the client continues as a visitor while the `token` function returns `undefined`, and can call public
+   * queries. A login or logout is then the reset `userChanged`. The nodes need the option `visitors`. Not together
+   * with `secret` or `tls`. False by default.
+   */
+  readonly allowVisitor?: boolean;
   /** How long to try to reach a first node, in milliseconds; 10,000 by default. */
   readonly connectTimeoutMs?: number;
   /**
@@ -81,6 +87,7 @@ type Defaulted = 'clock' | 'connectTimeoutMs' | 'interceptors' | 'logger' | 'ran
 const OPTIONS = is.options<
   ConnectOptions & Required<Pick<ConnectOptions, Defaulted>> & { window: PendingLimits }
 >({
+  allowVisitor: is.withDefault(is.boolean, false),
   connectTimeoutMs: is.withDefault(is.delayMs, 10_000),
   group: is.checkedLater,
   sessionTimeoutMs: is.withDefault(is.number(5_000, 24 * 60 * 60 * 1_000), 30_000),
@@ -110,7 +117,7 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
  * @returns A connection that follows the leader and reconnects until it is closed.
  * @throws DecoraftError `InvalidArgument` for invalid addresses or options, `Unavailable` if no node responds
  *   within `connectTimeoutMs`, `Unauthenticated` if the credentials do not match the cluster, or the
- *   `token` function has no token.
+ *   `token` function has no token and `allowVisitor` is not set.
  */
 export function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
   return runOutsideStream(() => openCluster(addresses, options));
@@ -127,8 +134,14 @@ async function openCluster(addresses: readonly string[], options: ConnectOptions
   // Reject an invalid token before connecting.
   if (readToken !== undefined) decodeToken(readToken);
   if (typeof metadata !== 'function' && metadata !== undefined) checkMetadata(metadata);
+  const { allowVisitor } = parsed;
+  if (allowVisitor && (secret ?? tls) !== undefined) {
+    const message =
+      'connect: with allowVisitor, a visitor would get the rights of `secret` or `tls`; remove one of them';
+    throw new DecoraftError('InvalidArgument', message);
+  }
   signal?.throwIfAborted();
-  const login = token === undefined ? undefined : new Login({ clock, random, token });
+  const login = token === undefined ? undefined : new Login({ allowVisitor, clock, random, token });
   const pool = new ChannelPool({
     clock,
     random,

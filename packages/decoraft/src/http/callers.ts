@@ -3,7 +3,13 @@ import { type Clock, createRefusal, noopLogger, type Random, type Timer } from '
 import { Cluster, DEFAULT_WINDOW } from '../client/index.js';
 import type { SessionId } from '../protocol/index.js';
 import { type Channel, ChannelPool, type Dialer, openChannel } from '../rpc/index.js';
-import type { ApiRequest, Pass, RpcServer, Visitor } from '../rpc/server/index.js';
+import {
+  type ApiRequest,
+  getForwardedFor,
+  type Pass,
+  type RpcServer,
+  type Visitor,
+} from '../rpc/server/index.js';
 import { CallWindow } from './call-window.js';
 import { HttpError } from './problems.js';
 
@@ -27,6 +33,7 @@ export const createClosingError = () =>
 
 /**
  * Keeps one client for each set of credentials, so that a token is verified once and commands share batches.
+ * Visitors have one for each address.
  */
 export class Callers {
   readonly #options: CallersOptions;
@@ -41,14 +48,17 @@ export class Callers {
   get(request: ApiRequest): Caller {
     if (this.#isClosed) throw createClosingError();
     const { certificate, remoteAddress } = request;
-    const token = this.#options.server.authenticates ? readToken(request) : undefined;
+    const { server } = this.#options;
+    const token = server.authenticates ? readToken(request) : undefined;
     // The option `auth` may decide by the token, the certificate and the host.
     const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));
-    const key = `${host} ${token ?? ''} ${certificate ? JSON.stringify(certificate) : ''}`;
+    const sender = { remoteAddress, forwardedFor: getForwardedFor(request) };
+    const visitorAddress = token === undefined ? server.findVisitorAddress(sender) : undefined;
+    const key = `${host} ${visitorAddress ?? ''} ${token ?? ''} ${certificate ? JSON.stringify(certificate) : ''}`;
     let caller = this.#callers.get(key);
     if (caller) return caller;
     const forget = (): void => void this.#callers.delete(key);
-    caller = new Caller(this.#options, { certificate, remoteAddress, token }, forget);
+    caller = new Caller(this.#options, { ...sender, certificate, token }, forget);
     this.#callers.set(key, caller);
     return caller;
   }
@@ -83,7 +93,10 @@ function readCookie({ headers, method }: ApiRequest): string | undefined {
   return first?.[1];
 }
 
-type Credentials = Pick<ApiRequest, 'certificate' | 'remoteAddress'> & { readonly token: string | undefined };
+interface Credentials extends Pick<ApiRequest, 'certificate' | 'remoteAddress'> {
+  readonly forwardedFor: string | undefined;
+  readonly token: string | undefined;
+}
 
 /** One client. It ends with its connection: when its token expires or is revoked, and when the node stops. */
 export class Caller {
@@ -199,12 +212,12 @@ export class Caller {
 
   /** Reaches only this node, which forwards what needs the leader, as for a client behind a proxy. */
   #createDialer(onClosed?: () => void): Dialer {
-    const { certificate, remoteAddress } = this.#credentials;
+    const { certificate, forwardedFor, remoteAddress } = this.#credentials;
     return {
       dial: async (address, events) => {
         if (address !== this.address) throw createRefusal('Unavailable', `${address} is another node`);
         const { connection, getVisitor } = this.#options.server.connect(
-          { certificate, remoteAddress },
+          { certificate, forwardedFor, remoteAddress },
           {
             ...events,
             closed(code, reason) {

@@ -64,6 +64,8 @@ export type ClientCertificate = VerifiedCertificate | { readonly problem: string
 export interface AcceptedConnection extends Connection {
   /** Address of the other side, for logs and handlers. */
   readonly remoteAddress: string;
+  /** The header `X-Forwarded-For` of the handshake, which any client can set. */
+  readonly forwardedFor?: string | undefined;
   /** Set if the client has presented a certificate. */
   readonly certificate?: ClientCertificate | undefined;
   /**

@@ -42,10 +42,11 @@ export interface DialCredentials extends ClientCredentials {
 }
 
 /**
+ * @param fallback The result if the function has no token.
  * @throws DecoraftError `Unavailable` if the function throws, `Unauthenticated` unless the result is a
  *   non-empty string.
  */
-export async function resolveToken(source: ClientCredentials['token']): Promise<string> {
+export async function resolveToken(source: ClientCredentials['token'], fallback?: string): Promise<string> {
   let token: unknown;
   try {
     token = typeof source === 'function' ? await source() : source;
@@ -53,6 +54,7 @@ export async function resolveToken(source: ClientCredentials['token']): Promise<
     throw new DecoraftError('Unavailable', `the token function failed: ${getErrorMessage(cause)}`, { cause });
   }
   if (typeof token === 'string' && token !== '') return token;
+  if (token === undefined && fallback !== undefined) return fallback;
   if (token === undefined)
     throw new DecoraftError('Unauthenticated', 'the token function has returned no token');
   throw new DecoraftError(

@@ -49,7 +49,7 @@ export interface InputMeter {
   release(bytes: number): void;
 }
 
-/** An authenticated caller. Its checks log a refusal and throw `PermissionDenied`. */
+/** An identified caller. Its checks log a refusal and throw `PermissionDenied`, or `Unauthenticated` for a visitor. */
 export interface Caller {
   /** For a call that a node forwards: the principal of the original caller. */
   readonly principal: Principal;

@@ -13,6 +13,8 @@
  * No order helps against one long call, because work cannot be interrupted. A user pays for such an *overrun* from its
  * quota, but only if it has delayed another caller: see `overruns.ts`.
  *
+ * All work of visitors forms one kind, which gets half of the time at most: see `visitors/time.ts`.
+ *
  * Committed entries do not wait here, because they can be neither refused nor reordered: see `LogBudget` of `host/`.
  */
 import {
@@ -20,12 +22,14 @@ import {
   type Clock,
   createRefusal,
   type DecoraftError,
+  isVisitor,
   runWithoutContext,
   WaitQueue,
 } from '../base/index.js';
 import { AwaitWindow } from './await-window.js';
 import { FairQueue, type Lane, LANE_MEMORY_MS } from './fair-queue.js';
 import { Overruns } from './overruns.js';
+import { VisitorTime } from './visitors/time.js';
 
 /** Work cannot be interrupted, so the last call of a slice may exceed this time. */
 const SLICE_MS = 4;
@@ -67,16 +71,25 @@ export function createNoTimeError(what: string, retryAfterMs = RETRY_AFTER_MS): 
 type Kind = string | number;
 type Work<Result> = () => Result | Promise<Result>;
 
+const VISITORS = 'visitors';
+
+const resolveKind = (kind: Kind, source: unknown): Kind => (isVisitor(source) ? VISITORS : kind);
+
 class KindQueue extends FairQueue {
   readonly kind: Kind;
-  /** A kind with waiting work only leaves the rotation while its window is full. */
+  /** A kind with waiting work only leaves the rotation while it is blocked. */
   isInRotation = false;
   turnsToSkip = 0;
   window: AwaitWindow | undefined;
+  time: VisitorTime | undefined;
 
   constructor(kind: Kind) {
     super();
     this.kind = kind;
+  }
+
+  get isBlocked(): boolean {
+    return this.window?.isFull === true || this.time?.isResting === true;
   }
 }
 
@@ -86,6 +99,8 @@ export class WorkScheduler {
   /** The length of all queues, for metrics. */
   waitingCount = 0;
   readonly overruns: Overruns;
+  /** @internal */
+  readonly visitorTime: VisitorTime;
   readonly #clock: Clock;
   readonly #soon: (callback: () => void) => void;
   readonly #queues = new Map<Kind, KindQueue>();
@@ -122,6 +137,9 @@ export class WorkScheduler {
     this.#clock = clock;
     this.#soon = soon;
     this.overruns = new Overruns(clock);
+    const visitors = this.#getQueue(VISITORS);
+    this.visitorTime = new VisitorTime(clock, () => this.#joinRotation(visitors));
+    visitors.time = this.visitorTime;
   }
 
   /** Whether the slice has time left. Work that consists of many calls must check this after each. */
@@ -133,8 +151,8 @@ export class WorkScheduler {
   /** Whether new work may use {@link runNow}. It must neither pass its own kind, nor use the turn of another. */
   mayRunNow(kind: Kind, source?: unknown): boolean {
     if (this.#isFromQueue || this.#endFollowed) return false;
-    const queue = this.#queues.get(kind);
-    if (queue?.isInRotation || queue?.window?.isFull) return false;
+    const queue = this.#queues.get(resolveKind(kind, source));
+    if (queue?.isInRotation || queue?.isBlocked) return false;
     const lane = queue?.findLane(source);
     if (lane && (lane.isActive || this.#getPauseMs(lane) > 0)) return false;
     return this.hasTime;
@@ -143,7 +161,7 @@ export class WorkScheduler {
   /** Runs work, and counts its time towards the slice. Nested calls count once, for the innermost source. */
   runNow<Result>(work: () => Result, kind?: Kind, source?: unknown): Result {
     if (this.#startMs === undefined || kind !== undefined) {
-      this.#kind = kind;
+      this.#kind = kind === undefined ? undefined : resolveKind(kind, source);
       this.#source = source;
     }
     if (this.#startMs !== undefined) return work();
@@ -175,7 +193,7 @@ export class WorkScheduler {
   /** Runs work later, after the earlier work of the same kind and source. The work must not throw. */
   enqueue(kind: Kind, source: unknown, work: () => void): void {
     const nowMs = this.#clock.monotonicMs();
-    const queue = this.#getQueue(kind);
+    const queue = this.#getQueue(resolveKind(kind, source));
     const lane = queue.getLane(source, nowMs);
     lane.add(work);
     this.waitingCount += 1;
@@ -206,13 +224,15 @@ export class WorkScheduler {
   /** Counts time towards a source whose work runs elsewhere, such as in the log. */
   charge(kind: Kind, source: unknown, durationMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
+    const queue = this.#getQueue(resolveKind(kind, source));
+    queue.getLane(source, nowMs).charge(durationMs, nowMs);
+    queue.time?.charge(durationMs);
   }
 
   /** Postpones this kind of work of one source. Its other kinds continue. */
   pause(kind: Kind, source: unknown, durationMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#getQueue(kind).getLane(source, nowMs).pausedUntilMs = nowMs + durationMs;
+    this.#getQueue(resolveKind(kind, source)).getLane(source, nowMs).pausedUntilMs = nowMs + durationMs;
   }
 
   /**
@@ -297,7 +317,7 @@ export class WorkScheduler {
   #rotate(): void {
     const queue = this.#rotation.first!;
     this.#rotation.shift();
-    queue.isInRotation = queue.size > 0 && !queue.window?.isFull;
+    queue.isInRotation = queue.size > 0 && !queue.isBlocked;
     if (queue.isInRotation) this.#rotation.add(queue);
   }
 
@@ -311,6 +331,7 @@ export class WorkScheduler {
     if (kind === undefined) return;
     const source = this.#source;
     this.overruns.recordWork(source, kind, durationMs - this.#requestedMs, nowMs);
+    if (kind === VISITORS) this.visitorTime.charge(durationMs);
     if (this.#isFromQueue) this.#endQueuedWork(durationMs, nowMs);
     else this.#getQueue(kind).getLane(source, nowMs).charge(durationMs, nowMs);
     if (nowMs - this.#forgottenAtMs < LANE_MEMORY_MS) return;
@@ -369,7 +390,7 @@ export class WorkScheduler {
   readonly #runQueued = (): void => {
     while (this.#rotation.size > 0 && !this.#endFollowed && this.hasTime) {
       const queue = this.#rotation.first!;
-      if (queue.turnsToSkip > 0 || queue.window?.isFull) {
+      if (queue.turnsToSkip > 0 || queue.isBlocked) {
         queue.turnsToSkip -= 1;
         this.#endTurn(queue, this.#clock.monotonicMs());
         this.#rotate();

@@ -53,6 +53,26 @@ it('a paused source keeps its order, and its other kinds continue', () => {
   expect(done).toEqual(['ada', 'command', 'first', 'second']);
 });
 
+it.each([1, 200])('a thousand visitors with calls of %i ms leave half of the time to one user', (callMs) => {
+  const { keepBusy, runFor, usedMs } = start();
+  for (let host = 0; host < 1_000; host++)
+    for (const kind of ['queries', 'live queries']) keepBusy(kind, `decoraft:visitor:${host}`, callMs);
+  keepBusy('queries', 'ada', 1);
+  runFor(20_000);
+  expect(usedMs.get('ada')! / 20_000).toBeGreaterThan(0.49);
+});
+
+it('visitors use half of the time of an idle node, and a light one passes the others', () => {
+  const { keepBusy, runFor, scheduler } = start();
+  for (let host = 0; host < 100; host++) keepBusy('queries', `decoraft:visitor:${host}`, 5);
+  runFor(10_000);
+  expect(scheduler.totalMs / 10_000).toBeCloseTo(0.5, 1);
+  let hasRun = false;
+  scheduler.enqueue('queries', 'decoraft:visitor:honest', () => (hasRun = true));
+  runFor(30);
+  expect(hasRun).toBe(true);
+});
+
 it('a flood of connections leaves turns for work', () => {
   const { callbacks, keepBusy, scheduler, usedMs } = start();
   keepBusy('queries', 'ada', 4);

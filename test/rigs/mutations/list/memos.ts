@@ -70,7 +70,7 @@ export const MEMOS: readonly Mutation[] = [
     name: 'a memo serves a caller with the same ID and other roles',
     test: RANDOM,
     file: `${REPLICA}/live/viewpoint.ts`,
-    find: 'JSON.stringify(principal)',
+    find: 'JSON.stringify(copyPrincipal(principal))',
     replace: 'principal.id',
   },
   {

@@ -5,6 +5,8 @@
  * A token function throws if the user has logged out, but also if the computer is offline. An offline page must
  * keep its values and its pending commands. So a client that reconnects first dials with its last token, and
  * judges the function only after a node has responded.
+ *
+ * With `allowVisitor`, the visitor is one more user, whose token is `VISITOR_TOKEN`.
  */
 import {
   createDeferred,
@@ -21,7 +23,7 @@ import {
 import { type Channel, type ChannelOptions, openChannel } from '../../rpc/index.js';
 import { DEFAULT_TIMEOUT_MS } from './options.js';
 import { createReset, type Reset } from './reset.js';
-import { TokenSource, type TokenSourceOptions } from './token-source.js';
+import { TokenSource, type TokenSourceOptions, VISITOR_TOKEN } from './token-source.js';
 
 /** A client without a channel is logged out after this many failures in a row, which take about three seconds. */
 const MAX_FAILURES = 3;
@@ -61,7 +63,7 @@ export class Login extends EventEmitter<LoginEvents> {
   #logout: Reset | undefined;
   #refresh: Refresh | undefined;
 
-  constructor(options: Pick<TokenSourceOptions, 'clock' | 'random' | 'token'>) {
+  constructor(options: Pick<TokenSourceOptions, 'allowVisitor' | 'clock' | 'random' | 'token'>) {
     super();
     this.#clock = options.clock;
     const closed = this.#closing.signal;
@@ -85,8 +87,9 @@ export class Login extends EventEmitter<LoginEvents> {
     const token = this.#token ?? (await this.#fetch());
     const wasInDoubt = this.#isInDoubt;
     const getNextToken = (): Promise<string> => this.#fetchForRenewal();
-    const channel = await openChannel(address, { ...options, token, getNextToken }).catch((thrown: unknown) =>
-      this.#handleFailedDial(toDialError(thrown), token, wasInDoubt),
+    const sent = token === VISITOR_TOKEN ? undefined : token;
+    const channel = await openChannel(address, { ...options, token: sent, getNextToken }).catch(
+      (thrown: unknown) => this.#handleFailedDial(toDialError(thrown), token, wasInDoubt),
     );
     try {
       if (wasInDoubt && this.#isInDoubt) await this.#fetch();
@@ -298,6 +301,8 @@ function toDialError(thrown: unknown): DecoraftError {
  * reveals a new user while no node is reachable.
  */
 function readSubject(token: string): string | undefined {
+  // Differs from the result for every token: a visitor's channel cannot be renewed, and must be replaced.
+  if (token === VISITOR_TOKEN) return 'visitor';
   const [, payload = ''] = token.split('.');
   try {
     return JSON.stringify(JSON.parse(atob(payload.replaceAll('-', '+').replaceAll('_', '/'))).sub);

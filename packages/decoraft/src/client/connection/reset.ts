@@ -11,7 +11,8 @@ export interface Reset {
    *
    * - `loggedOut`: the client has no token that the nodes accept. Its status is `unauthenticated`.
    * - `loggedIn`: the user who was logged out has a token again.
-   * - `userChanged`: the token belongs to another user than the previous token.
+   * - `userChanged`: the token belongs to another user than the previous token. With `allowVisitor`, also each
+   *   login and logout.
    * - `clusterChanged`: the cluster was restored from a backup, or created again.
    */
   readonly reason: 'loggedOut' | 'loggedIn' | 'userChanged' | 'clusterChanged';

@@ -15,7 +15,12 @@ const MAX_DELAY_MS = 10_000;
 /** Delays are longer by up to this share, so that clients that failed together do not return together. */
 const JITTER = 0.2;
 
+/** Takes the place of a token for a visitor. No real token is empty. */
+export const VISITOR_TOKEN = '';
+
 export interface TokenSourceOptions {
+  /** Whether a function that has no token yields {@link VISITOR_TOKEN}, instead of an error. */
+  readonly allowVisitor?: boolean | undefined;
   readonly token: NonNullable<ClientCredentials['token']>;
   readonly clock: Clock;
   readonly random: Random;
@@ -89,15 +94,20 @@ export class TokenSource {
   }
 
   async #call(call: Deferred<string>): Promise<void> {
-    const { clock, closed, onToken, token } = this.#options;
+    const { clock, closed, onToken } = this.#options;
     this.#calledMs = clock.monotonicMs();
-    const fetching = withTimeout(clock, TIMEOUT_MS, resolveToken(token), createTimeoutError, closed);
+    const fetching = withTimeout(clock, TIMEOUT_MS, this.#resolve(), createTimeoutError, closed);
     const result = await fetching.catch((thrown: unknown) => DecoraftError.from(thrown));
     if (this.#pending !== call) return;
     this.#pending = undefined;
     if (result instanceof DecoraftError) return call.reject(result);
     onToken(result);
     call.resolve(result);
+  }
+
+  #resolve(): Promise<string> {
+    const { allowVisitor, token } = this.#options;
+    return resolveToken(token, allowVisitor ? VISITOR_TOKEN : undefined);
   }
 }
 

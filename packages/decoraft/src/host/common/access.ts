@@ -16,19 +16,19 @@ const ADMIN = [ADMIN_ROLE];
 
 /**
  * The callers of each method of a group. Methods for all principals check each call of a machine, and the
- * owner of the session, themselves.
+ * owner of the session, themselves. Those for `anyone` must append nothing to the log.
  */
 const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Access>>> = {
   propose: 'authenticated',
-  query: 'authenticated',
-  live: 'authenticated',
-  watch: 'authenticated',
+  query: 'anyone',
+  live: 'anyone',
+  watch: 'anyone',
   keepAlive: 'authenticated',
   events: 'authenticated',
   relayKeepAlive: 'authenticated',
   relayEvents: 'authenticated',
-  info: 'authenticated',
-  children: 'authenticated',
+  info: 'anyone',
+  children: 'anyone',
   join: ADMIN,
   joinCheck: ADMIN,
   promote: ADMIN,

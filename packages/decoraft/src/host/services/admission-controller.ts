@@ -237,7 +237,8 @@ export class ThroughputEstimator {
 export interface AdmissionControllers {
   /** Admits commands, whether this node is the leader or forwards them. */
   readonly proposals: AdmissionController;
-  readonly reads: AdmissionController;
+  /** `oldest` omits visitors. */
+  readonly reads: Pick<AdmissionController, 'oldest' | 'run'>;
 }
 
 export function createAdmissionControllers(settings: HostSettings, clock: Clock): AdmissionControllers {
@@ -249,8 +250,17 @@ export function createAdmissionControllers(settings: HostSettings, clock: Clock)
   };
   const { maxPendingReadBytes: maxBytes, maxPendingReads: maxCount } = settings;
   const reads: FairLimiterLimits = { maxCount, maxBytes, maxClientCount: maxCount, maxClientBytes: maxBytes };
+  const ofUsers = new AdmissionController({ name: 'reads', limits: reads, clock });
+  // The reads of visitors may wait for long, which must not lower the limit for users.
+  const ofVisitors = new AdmissionController({ name: 'reads of visitors', limits: reads, clock });
   return {
     proposals: new AdmissionController({ name: 'proposals', limits: proposals, clock }),
-    reads: new AdmissionController({ name: 'reads', limits: reads, clock }),
+    reads: {
+      run: (request, work) =>
+        (request.call.caller?.account?.isVisitor ? ofVisitors : ofUsers).run(request, work),
+      get oldest() {
+        return ofUsers.oldest;
+      },
+    },
   };
 }

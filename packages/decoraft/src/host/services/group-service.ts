@@ -1,4 +1,4 @@
-import { ByteWriter, isTrusted, type Principal } from '../../base/index.js';
+import { ByteWriter, isTrusted, isVisitor, type Principal } from '../../base/index.js';
 import {
   countCommands,
   countQueries,
@@ -194,7 +194,10 @@ export class GroupService implements Service {
       {
         kind: 'unary',
         name: GROUP_METHOD.info,
-        handle: (_payload, { caller }) => encodeValue(this.#info(caller?.principal)),
+        handle: (_payload, { caller }) =>
+          encodeValue(
+            isVisitor(caller?.principal.id) ? this.#getPublicInfo() : this.#info(caller?.principal),
+          ),
       },
       ...repairs.methods,
       ...live.methods,
@@ -221,9 +224,8 @@ export class GroupService implements Service {
     return this.#upgrades.waiting;
   }
 
-  #info(caller: Principal | undefined): GroupInfo {
-    // The error of a migration may quote the state.
-    const showsFailures = !caller || caller.roles.some(isTrusted);
+  /** The part that a client needs to find nodes, and to notice a restore. */
+  #getPublicInfo() {
     const node = getStartedNode(this.#host);
     const { commit, configuration, id, lastIndex } = node.status();
     const { leader, role, term } = node.state;
@@ -243,6 +245,15 @@ export class GroupService implements Service {
         version,
         release: node.replica.machines.activations.of(machine)!.release,
       })),
+    };
+  }
+
+  #info(caller: Principal | undefined): GroupInfo {
+    // The error of a migration may quote the state.
+    const showsFailures = !caller || caller.roles.some(isTrusted);
+    const node = getStartedNode(this.#host);
+    return {
+      ...this.#getPublicInfo(),
       applications: node.replica.upgrades
         .listReleases()
         .map((each) =>

@@ -263,7 +263,9 @@ export class LiveStream {
     this.#sharedCall = undefined;
     const updates = this.#runOutdated(node, queries);
     if (updates.length === 0) return this.#planTurn();
-    this.#nextItem!.resolve(encodeLiveUpdates(updates));
+    const item = encodeLiveUpdates(updates);
+    if (this.#account?.isVisitor) this.#account.spendBytes(item.length);
+    this.#nextItem!.resolve(item);
     this.#nextItem = undefined;
   }
 

@@ -77,7 +77,10 @@ export class QueryService {
       outcomes: [],
       bytes: 0,
     };
-    const mayRunNow = !fresh && !node.snapshots.whenRestored() && ports.scheduler.mayRunNow(QUERIES);
+    // A forwarded query would run in the turn of the other node, outside of the time of visitors.
+    const needsTurn = call.caller?.account?.isVisitor === true;
+    const mayRunNow =
+      !fresh && !needsTurn && !node.snapshots.whenRestored() && ports.scheduler.mayRunNow(QUERIES);
     const response = mayRunNow ? ports.scheduler.runNow(() => this.#runSlice(batch)) : undefined;
     return response ?? this.#respondLater(batch, fresh);
   }

@@ -7,13 +7,16 @@ import {
   findMissingRole,
   getErrorMessage,
   getErrorMessageWithoutCode,
+  isPublic,
   isReserved,
   isTrusted,
+  isVisitor,
   type Principal,
   PRINCIPAL_METADATA,
   type RequestedCall,
   toPrincipal,
   toSharedAccount,
+  toVisitor,
 } from '../../base/index.js';
 import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
@@ -21,6 +24,8 @@ import type { Account, Accounts } from './quotas.js';
 
 /** The call that `authorize` sees when a backend acts as a user. */
 const ACT_AS: CallName = { kind: 'rpc', target: 'decoraft', method: 'actAs' };
+const ONLY_PUBLIC_QUERIES =
+  'a caller without a token may only call public queries; log in, or connect with a token';
 /** An estimate for both nodes. Otherwise a call that the leader refuses would cost its user nothing. */
 const FORWARD_WORK_MS = 0.2;
 
@@ -40,7 +45,8 @@ export interface AccessRules {
   /**
    * Roles by name, for classes that you do not own. The key `machine.method` replaces the roles that the
    * method declares; the key `machine` applies to methods that declare none. The same holds for services. The
-   * role `*` means every user. A method that `ref` calls must declare its own roles, or the node does not start.
+   * role `*` means every user, but no visitor. A method that `ref` calls must declare its own roles, or the node
+   * does not start.
    */
   readonly roles?: Readonly<Record<string, readonly string[]>> | undefined;
   /** The roles of all remaining methods. By default, only the role `decoraft:admin` may call those. */
@@ -141,9 +147,12 @@ export class AuthenticatedCaller implements Caller {
   #findRefusal(access: Access, call: CallName, readArguments?: () => readonly unknown[]): string | undefined {
     const { principal } = this;
     const { rules } = this.#scope;
+    if (access === 'anyone') return undefined;
+    const roles = typeof access === 'string' ? undefined : resolveRoles(rules, call, access);
+    // Every call of every transport passes here, so a new method is closed to visitors.
+    if (isVisitor(principal.id) && !isPublic(roles)) return ONLY_PUBLIC_QUERIES;
     if (access === 'node') return this.node === undefined ? 'it needs the certificate of a node' : undefined;
     if (access === 'authenticated' || principal.roles.includes(ADMIN_ROLE)) return undefined;
-    const roles = resolveRoles(rules, call, access);
     const missingRole = roles ? findMissingRole(principal, roles) : describeUndeclaredRoles(call);
     if (missingRole !== undefined || !rules.authorize || !readArguments) return missingRole;
     const args = readArguments();
@@ -167,7 +176,7 @@ export class AuthenticatedCaller implements Caller {
   refuse(action: string): never {
     const message = `${JSON.stringify(this.principal.id)} may not ${action}`;
     this.#log(`refused a call: ${message}`);
-    throw createRefusal('PermissionDenied', message);
+    throw createRefusal(isVisitor(this.principal.id) ? 'Unauthenticated' : 'PermissionDenied', message);
   }
 
   toForwarded(metadata: Metadata): Metadata {
@@ -216,7 +225,8 @@ export function actsAsUser(metadata: Metadata): boolean {
 
 function parsePrincipal(json: string): Principal {
   try {
-    return toPrincipal(JSON.parse(json) as object);
+    const principal = toPrincipal(JSON.parse(json) as object);
+    return isVisitor(principal.id) ? toVisitor(principal.id) : principal;
   } catch (thrown) {
     throw createRefusal('InvalidArgument', `actAs: ${getErrorMessageWithoutCode(thrown)}`);
   }

@@ -6,12 +6,15 @@ import {
   DecoraftError,
   getErrorMessage,
   getErrorMessageWithoutCode,
+  getVisitorId,
   type Principal,
   toPrincipal,
   toRoles,
+  toVisitor,
 } from '../../base/index.js';
 import type { ClientCertificate, VerifiedCertificate } from '../connection.js';
 import type { ClusterSecret, TlsFiles } from '../credentials.js';
+import { type Sender, VisitorAddresses, type VisitorOptions } from '../visitors/address.js';
 import {
   type AccessRules,
   AuthenticatedCaller,
@@ -39,7 +42,7 @@ export interface Credentials {
 }
 
 /** Credentials whose certificate may be invalid. */
-export interface Proof extends Omit<Credentials, 'certificate'> {
+export interface Proof extends Omit<Credentials, 'certificate'>, Sender {
   readonly certificate: ClientCertificate | undefined;
 }
 
@@ -49,7 +52,8 @@ type Authenticated = Principal & { readonly expiresAtMs?: number };
 /**
  * Identifies a client; `undefined` refuses it with `Unauthenticated`. After an error, the client receives
  * `Unavailable` and retries. Called for each connection and renewed token, and again every five seconds: the
- * connection ends unless the same principal is returned. Each call has five seconds.
+ * connection ends unless the same principal is returned. Each call has five seconds. With the option `visitors`,
+ * `undefined` for a client without a token or certificate admits it as a visitor.
  *
  * The function can grant the roles of the cluster, so do not return names that users can choose.
  */
@@ -91,6 +95,12 @@ export interface SecurityOptions extends AccessRules {
    * nodes.
    */
   readonly quotas?: QuotasOption | undefined;
+  /**
+   * Admits callers without a token or certificate as visitors, who can only call queries with the option `public`.
+   * Each address has the quotas of one user, and all together use at most half of the node. An invalid token is
+   * still refused. Off by default.
+   */
+  readonly visitors?: VisitorOptions | undefined;
 }
 
 export function hasAuthentication({ auth, secret, tls }: SecurityOptions): boolean {
@@ -110,7 +120,7 @@ export function checkSecurityOptions(options: SecurityOptions): void {
       'tls.ca replaces the secret; remove one of them, and put intermediate certificates into tls.cert',
     );
   }
-  const rule = (['authorize', 'defaultRoles', 'isRevoked', 'quotas', 'roles'] as const).find(
+  const rule = (['authorize', 'defaultRoles', 'isRevoked', 'quotas', 'roles', 'visitors'] as const).find(
     (name) => options[name],
   );
   if (rule && !hasAuthentication(options)) {
@@ -126,6 +136,7 @@ export class Authenticator {
   readonly #options: SecurityOptions;
   readonly #keys: readonly ClusterKeys[];
   readonly #openId: OpenIdVerifier | undefined;
+  readonly #visitors: VisitorAddresses | undefined;
   readonly #clock: Clock;
   readonly #refusals: ThrottledLogger;
 
@@ -140,6 +151,7 @@ export class Authenticator {
     const warn = (message: string): void => logRefusal(refusals, message);
     this.#openId =
       typeof options.auth === 'object' ? new OpenIdVerifier(options.auth, clock, warn) : undefined;
+    this.#visitors = options.visitors && new VisitorAddresses(options.visitors);
     this.#clock = clock;
     this.#refusals = refusals;
   }
@@ -170,6 +182,11 @@ export class Authenticator {
       accounts,
       log: (message, account) => logRefusal(account?.logger ?? this.#refusals, message, remoteAddress),
     });
+  }
+
+  /** Returns the address whose quotas a sender without credentials uses; `undefined` if visitors are refused. */
+  findVisitorAddress(sender: Sender): string | undefined {
+    return this.#visitors?.find(sender);
   }
 
   /** Returns and logs the reason why an open connection must end, if there is one. */
@@ -213,7 +230,8 @@ export class Authenticator {
     );
   }
 
-  async #identify({ certificate, remoteAddress, token }: Proof): Promise<Identity> {
+  async #identify(proof: Proof): Promise<Identity> {
+    const { certificate, remoteAddress, token } = proof;
     if (certificate && 'problem' in certificate) {
       throw new DecoraftError('Unauthenticated', `the client's certificate ${certificate.problem}`);
     }
@@ -222,12 +240,24 @@ export class Authenticator {
     if (reserved) return reserved;
     const claims = await this.#verify({ token, certificate, remoteAddress });
     if (claims) return toIdentity(claims);
+    if (this.#visitors && token === undefined && !certificate)
+      return this.#identifyVisitor(proof, this.#visitors);
     throw new DecoraftError(
       'Unauthenticated',
       token === undefined
-        ? 'the client has no token; connect with `secret`, or with a `token` from `npx decoraft token`, which HTTP sends as `Authorization: Bearer TOKEN`'
+        ? 'the client has no token; connect with `secret`, or with a `token` from `npx decoraft token`, which HTTP sends as `Authorization: Bearer TOKEN`; for public queries, set the option `visitors` of the node'
         : 'the token belongs to another secret or issuer; get a new one for this cluster; the secret itself is not a token',
     );
+  }
+
+  #identifyVisitor(sender: Sender, addresses: VisitorAddresses): Identity {
+    if (addresses.ignoresHeader(sender)) {
+      const message =
+        'ignored the X-Forwarded-For of a visitor; if a proxy has sent it, add that to visitors.trustedProxies';
+      this.#refusals.logOnce(message, 'warn', message, { remoteAddress: sender.remoteAddress });
+    }
+    const principal = toVisitor(getVisitorId(addresses.find(sender)));
+    return { principal, node: undefined, expiresAtMs: Infinity };
   }
 
   async #verify(credentials: Credentials): Promise<Claims | undefined> {

@@ -13,6 +13,8 @@
  *   Above its quota, the user's commands are refused, and the work that was accepted slows down.
  * - Lines in the server's log. Above its quota, they are dropped.
  *
+ * The visitors from one address have an account too. `../visitors/` limits all of them together.
+ *
  * Nodes, administrators and backends have no account, and users leave them a tenth of every shared limit.
  */
 import {
@@ -26,6 +28,7 @@ import {
   getAccountHolder,
   getErrorMessage,
   is,
+  isVisitor,
   type LimitName,
   LIMITS,
   type Logger,
@@ -36,7 +39,9 @@ import {
   type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
+import { defaultLimits } from '../limits.js';
 import type { Overrun } from '../overruns.js';
+import { VisitorRoom } from '../visitors/room.js';
 import { PAUSE_CHECK_MS, type WorkScheduler } from '../work-scheduler.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
@@ -70,7 +75,8 @@ export interface Quotas extends StoredQuotas {
 /**
  * Quotas that replace the defaults: for all users, or for each one. The function must be synchronous and
  * fast. If it returns `unlimited`, the principal is trusted like an administrator, but gains no permission.
- * A principal with the role `decoraft:backend` has quotas only if the function returns some for it.
+ * A principal with the role `decoraft:backend` has quotas only if the function returns some for it. For the
+ * visitors from one address, it receives the ID `decoraft:visitor:ADDRESS`, and `unlimited` means the defaults.
  */
 export type QuotasOption =
   | Partial<Quotas>
@@ -114,6 +120,8 @@ const MAX_LOG_LINES = 10;
 
 /** Leaves room for a full batch of valid calls. */
 const MIN_MESSAGE_BYTES = 1 << 20;
+/** Each of thousands of connections may hold one incomplete message. */
+const MIN_VISITOR_MESSAGE_BYTES = 64 << 10;
 
 /** The limits of things that a user acquires and releases. */
 export type Resource = Extract<
@@ -200,6 +208,9 @@ interface AccountScope {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly scheduler: WorkScheduler;
+  readonly visitors: VisitorRoom;
+  /** All visitors share the lines of one user. */
+  readonly visitorLogger: ThrottledLogger;
   /** Returns a recent reading of the processor time. */
   readonly readCpuMs: (nowMs: number) => number;
 }
@@ -210,6 +221,8 @@ export class Account {
   readonly id: string;
   /** For all lines that the user can cause. */
   readonly logger: ThrottledLogger;
+  /** Set for a visitor. @internal */
+  readonly room: VisitorRoom | undefined;
   quotas = ACCOUNT_DEFAULTS;
   readonly #clock: Clock;
   readonly #scope: AccountScope;
@@ -228,19 +241,29 @@ export class Account {
     this.id = id;
     this.#scope = scope;
     this.#clock = clock;
-    this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
+    this.room = isVisitor(id) ? scope.visitors : undefined;
+    this.logger = this.isVisitor
+      ? scope.visitorLogger
+      : new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
+  }
+
+  get isVisitor(): boolean {
+    return this.room !== undefined;
   }
 
   /** The size of the largest request that the user may send. */
   get maxMessageBytes(): number {
-    return Math.max(MIN_MESSAGE_BYTES, 2 * this.quotas.argumentBytes);
+    const { argumentBytes } = this.quotas;
+    if (this.isVisitor) return Math.max(MIN_VISITOR_MESSAGE_BYTES, argumentBytes);
+    return Math.max(MIN_MESSAGE_BYTES, 2 * argumentBytes);
   }
 
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
     const debts = [this.#debt, ...this.#backgroundDebts.values()];
     const paidMs = Math.max(this.#logPaidMs, ...debts.map(({ endMs }) => endMs));
-    return this.#held.size === 0 && this.logger.isIdle && paidMs <= this.#clock.monotonicMs();
+    const isLogIdle = this.isVisitor || this.logger.isIdle;
+    return this.#held.size === 0 && isLogIdle && paidMs <= this.#clock.monotonicMs();
   }
 
   /**
@@ -251,12 +274,13 @@ export class Account {
   acquire(resource: Resource, amount = 1, { held = 0, shared }: AcquireOptions = {}): void {
     const counted = this.getHeld(resource);
     this.check(resource, amount, { held: counted + held, shared });
-    this.#held.set(resource, counted + amount);
+    this.room?.makeRoom(this, resource, amount);
+    this.#setHeld(resource, counted + amount);
   }
 
   /** Counts a resource that cannot be refused, until {@link release}. */
   add(resource: Resource): void {
-    this.#held.set(resource, this.getHeld(resource) + 1);
+    this.#setHeld(resource, this.getHeld(resource) + 1);
   }
 
   getHeld(resource: Resource): number {
@@ -264,8 +288,12 @@ export class Account {
   }
 
   release(resource: Resource, amount = 1): void {
-    const left = this.getHeld(resource) - amount;
-    if (left > 0) this.#held.set(resource, left);
+    this.#setHeld(resource, Math.max(0, this.getHeld(resource) - amount));
+  }
+
+  #setHeld(resource: Resource, amount: number): void {
+    this.room?.count(resource, this.getHeld(resource), amount);
+    if (amount > 0) this.#held.set(resource, amount);
     else this.#held.delete(resource);
   }
 
@@ -275,6 +303,7 @@ export class Account {
     const room = shared && { limit: withoutReserve(shared.limit), used: shared.used };
     const excess = findExcess({ user: this.id, name, held, added, quota, shared: room });
     if (!excess) return;
+    if (this.room) this.room.refusalCounts.address += 1;
     if (excess.data.retryAfterMs === undefined)
       this.logger.log('warn', `refused a request: ${excess.message}`);
     throw createRefusal('Overloaded', excess.message, excess.data);
@@ -322,7 +351,9 @@ export class Account {
 
   /** Adds the size of a request or of a result. */
   spendBytes(bytes: number): void {
-    this.spend(bytes * BYTE_WORK_MS);
+    const workMs = bytes * BYTE_WORK_MS;
+    this.spend(workMs);
+    if (this.isVisitor) this.#scope.scheduler.charge(REQUESTS, this.id, workMs);
   }
 
   /**
@@ -409,8 +440,15 @@ export class Accounts {
   readonly #getQuotas: (principal: Principal) => AccountQuotas | 'unlimited';
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger, scheduler: WorkScheduler) {
-    this.#scope = { clock, logger, scheduler, readCpuMs: createCpuReader(clock) };
+  constructor(
+    option: QuotasOption | undefined,
+    clock: Clock,
+    logger: Logger,
+    scheduler: WorkScheduler,
+    visitors = new VisitorRoom(defaultLimits),
+  ) {
+    const visitorLogger = new ThrottledLogger(logger, clock, MAX_LOG_LINES);
+    this.#scope = { clock, logger, scheduler, visitors, visitorLogger, readCpuMs: createCpuReader(clock) };
     scheduler.overruns.onWaitedFor = (overrun) => {
       if (typeof overrun.source === 'string') this.#accounts.get(overrun.source)?.spendOverrun(overrun);
     };
@@ -442,7 +480,9 @@ export class Accounts {
     try {
       const given = assertSynchronous(option(toHolder(principal)));
       if (given === undefined && isBackend(principal)) return 'unlimited';
-      return given === 'unlimited' ? given : resolveQuotas(given);
+      if (given !== 'unlimited') return resolveQuotas(given);
+      // A function that was written for users must not lift the limits of all strangers.
+      return isVisitor(principal.id) ? ACCOUNT_DEFAULTS : given;
     } catch (thrown) {
       this.#scope.logger.log('error', `quotas() failed, so the defaults apply: ${getErrorMessage(thrown)}`);
       return isBackend(principal) ? 'unlimited' : ACCOUNT_DEFAULTS;

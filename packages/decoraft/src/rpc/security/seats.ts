@@ -75,9 +75,11 @@ export class Seats {
       throw createRefusal('Overloaded', message);
     }
     account?.acquire('connections', 1, { shared: { limit: this.#limit, used: this.#claims } });
+    const keepOpen = account?.room?.addConnection(account, () => seat.close());
     this.#claims += 1;
     this.#protect(seat);
     return () => {
+      keepOpen?.();
       account?.release('connections');
       this.#claims -= 1;
       if (this.#open.has(seat)) this.#expose(seat);

@@ -207,6 +207,10 @@ export class ServerConnection implements ConnectionEvents {
     return this.#account !== undefined;
   }
 
+  get isOfVisitor(): boolean {
+    return this.#account?.isVisitor === true;
+  }
+
   /** Unsent bytes when data was last written or sent. */
   get bufferedBytes(): number {
     return this.#bufferedBytes;
@@ -362,9 +366,10 @@ export class ServerConnection implements ConnectionEvents {
   }
 
   async #identify(hello: Hello): Promise<void> {
-    const { certificate, remoteAddress } = this.#connection;
+    const { certificate, forwardedFor, remoteAddress } = this.#connection;
     const entering = this.#scope.gate.identify(this.#seat, {
       certificate,
+      forwardedFor,
       remoteAddress,
       token: hello.token,
     });

@@ -648,6 +648,8 @@ function admit(pass: Pass, { fullName, method, service }: RegisteredMethod, payl
   };
   try {
     pass.admit(method.access, { kind: 'rpc', target: service, method: method.name }, readArguments);
+    // The waiting requests of many addresses must not fill `maxServerCallBytes`.
+    if (pass.account?.isVisitor) pass.hold(payload.length);
   } catch (refusal) {
     pass.end();
     throw refusal;

@@ -45,6 +45,11 @@ export function isProxied({ headers }: Pick<HttpRequest, 'headers'>): boolean {
   return ['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => name in headers);
 }
 
+/** Node.js joins repeated headers with commas, in their order. */
+export function getForwardedFor({ headers }: Pick<HttpRequest, 'headers'>): string | undefined {
+  return headers['x-forwarded-for']?.toString();
+}
+
 const HEADERS = {
   'content-type': 'text/plain; charset=utf-8',
   'cache-control': 'no-store',

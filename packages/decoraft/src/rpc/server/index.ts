@@ -15,6 +15,7 @@
  * 8. There, `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`,
  *    `client-tls.ts`) and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every
  *    call, and `quotas.ts` counts what each user costs.
+ * 9. `../visitors/`: callers without a token. `address.ts` tells them apart; `room.ts` and `time.ts` limit them all.
  *
  * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the
  * dispatcher.
@@ -39,5 +40,5 @@ export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
 export { type AccessRules, AuthenticatedCaller, resolveRoles, type TokenInfo } from '../security/access.js';
 export { DEFAULT_QUOTAS, type Quotas, type QuotasOption } from '../security/quotas.js';
-export { isLocalRequest, isProxied } from './http-routes.js';
+export { getForwardedFor, isLocalRequest, isProxied } from './http-routes.js';
 export { type ApiRequest, type ApiResponse, NodeRequest, serveFetch, serveNode } from './http-exchange.js';

@@ -28,6 +28,8 @@ import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Method, Service } from '../service.js';
 import { encodeValue } from '../values.js';
+import type { Sender } from '../visitors/address.js';
+import { VisitorRoom } from '../visitors/room.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { WorkScheduler } from '../work-scheduler.js';
 import { ServerConnection } from './connection.js';
@@ -88,6 +90,7 @@ export class RpcServer {
   readonly #security: ServerSecurity;
   readonly #registry: ServiceRegistry;
   readonly #routes: HttpRoutes;
+  readonly #visitors: VisitorRoom;
   readonly #connections = new Set<ServerConnection>();
   /** `Overloaded` starts at 0, so that a rate includes its first errors. */
   readonly #errors = new Map([['Overloaded', 0]]);
@@ -126,7 +129,14 @@ export class RpcServer {
     this.#routes = new HttpRoutes(new ThrottledLogger(logger, clock));
     const workClock = clock === systemClock ? { ...clock, cpuMs: readCpuMs } : clock;
     const scheduler = new WorkScheduler(clock, options.soon ?? afterEventLoopTurn);
-    const accounts = new Accounts(options.quotas, workClock, new ThrottledLogger(logger, clock), scheduler);
+    this.#visitors = new VisitorRoom(limits);
+    const accounts = new Accounts(
+      options.quotas,
+      workClock,
+      new ThrottledLogger(logger, clock),
+      scheduler,
+      this.#visitors,
+    );
     const gate = new Gate(authenticator, accounts, limits);
     const sockets = webSocketListener({
       origins,
@@ -234,6 +244,20 @@ export class RpcServer {
     return this.#scope.scheduler;
   }
 
+  /** @internal */
+  get visitors(): VisitorRoom {
+    return this.#visitors;
+  }
+
+  /**
+   * Returns the address whose quotas a sender without credentials uses; `undefined` without the option `visitors`.
+   *
+   * @internal
+   */
+  findVisitorAddress(sender: Sender): string | undefined {
+    return this.#security.authenticator?.findVisitorAddress(sender);
+  }
+
   get limits(): RpcLimits {
     return this.#scope.limits;
   }
@@ -276,7 +300,7 @@ export class RpcServer {
    * @internal
    */
   connect(
-    client: Pick<AcceptedConnection, 'certificate' | 'remoteAddress'>,
+    client: Pick<AcceptedConnection, 'certificate' | 'forwardedFor' | 'remoteAddress'>,
     events: ConnectionEvents,
   ): { readonly connection: Connection; readonly getVisitor: () => Visitor | undefined } {
     let accepted: ServerConnection;
@@ -446,15 +470,17 @@ export class RpcServer {
   }
 
   /**
-   * Above the server-wide limit, closes the connection with the most unsent bytes: that of a user, if any has
-   * some.
+   * Above the server-wide limit, closes the connection with the most unsent bytes: that of a visitor if any has
+   * some, and otherwise that of a user.
    */
   #countBuffered(bytes: number): void {
     this.#bufferedBytes += bytes;
     if (bytes < 0 || this.#bufferedBytes <= this.#scope.limits.maxServerBufferedBytes) return;
     const ofUsers = [...this.#connections].filter((each) => each.isOfUser && each.bufferedBytes > 0);
+    const ofVisitors = ofUsers.filter((each) => each.isOfVisitor);
+    const candidates = [ofVisitors, ofUsers].find(({ length }) => length > 0) ?? this.#connections;
     let slowest: ServerConnection | undefined;
-    for (const connection of ofUsers.length > 0 ? ofUsers : this.#connections) {
+    for (const connection of candidates) {
       if (!slowest || connection.bufferedBytes > slowest.bufferedBytes) slowest = connection;
     }
     slowest?.abort('the server has too many unsent bytes, and this connection has the most');

@@ -511,7 +511,7 @@ function indexMethods(
     const id = method.id ?? methodId(method.name);
     checkId(id, `method '${method.name}' of service '${serviceName}'`);
     const { access = [] } = method;
-    if (access !== 'node' && access !== 'authenticated')
+    if (access !== 'node' && access !== 'authenticated' && access !== 'anyone')
       toRoles(access, `the roles of ${serviceName}.${method.name}`);
     const other = methods.get(id);
     if (other) {

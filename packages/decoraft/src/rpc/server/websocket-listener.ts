@@ -38,7 +38,7 @@ import { getClientCertificate, getSocketKey, type ServerTls } from '../security/
 import { webSocketOptions } from '../websocket-dialer.js';
 import { buffers } from '../websocket.node.js';
 import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
-import { HttpRoutes } from './http-routes.js';
+import { getForwardedFor, HttpRoutes } from './http-routes.js';
 
 /** Per period of the logger. */
 const MAX_LOGGED_ORIGINS = 64;
@@ -95,7 +95,7 @@ export interface WebSocketListenerOptions {
 
 /** Enough for a hello with a large token. */
 const MAX_UNAUTHENTICATED_BYTES = 65_536;
-/** A chunk may also contain the end of the previous message. */
+/** A chunk of up to 64 KiB may also contain the end of the previous message. */
 const SLACK_BYTES = 262_144;
 const BODY_TIMEOUT_MS = 60_000;
 /** Load balancers reuse an idle connection for 60 to 600 s. A request that meets its end fails with 502. */
@@ -151,6 +151,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
           const input = options.authenticates && new MessageLimit(socket, webSocket);
           const security = input && {
             certificate: getClientCertificate(request.socket),
+            forwardedFor: getForwardedFor(request),
             authenticated: (maxMessageBytes: number) => input.setMaxMessageBytes(maxMessageBytes),
           };
           adopt(
@@ -239,7 +240,7 @@ class MessageLimit {
   }
 
   setMaxMessageBytes(bytes: number): void {
-    this.#maxBytes = bytes + SLACK_BYTES;
+    this.#maxBytes = bytes + Math.min(bytes, SLACK_BYTES);
     if (bytes === Infinity) this.#socket.off('data', this.#countChunk);
   }
 

@@ -275,8 +275,8 @@ function createServer(node: NodeDescription, ports: NodePorts): RpcServer {
   const { clock, listener, logger, soon, variables } = ports;
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
-  const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls } = node;
-  const security = { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls };
+  const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls, visitors } = node;
+  const security = { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls, visitors };
   return new RpcServer({
     ...security,
     address,

@@ -1,4 +1,12 @@
-import { BACKEND_ROLE, EVERY_USER, type KeyPart, type Principal, toRoles } from '../../base/index.js';
+import {
+  BACKEND_ROLE,
+  DecoraftError,
+  EVERY_USER,
+  type KeyPart,
+  type Principal,
+  PUBLIC_ROLES,
+  toRoles,
+} from '../../base/index.js';
 import 'reflect-metadata';
 import {
   type Consistency,
@@ -17,6 +25,17 @@ export interface RoleOptions {
    * node without authentication checks nothing.
    */
   readonly roles?: readonly string[];
+}
+
+interface PublicOptions {
+  /**
+   * If true, every user may call the query or list the index, and so may visitors, who have no token. That holds for
+   * all keys: neither the `roles` nor the `access` of the class apply. Visitors also need the node's option `visitors`.
+   *
+   * For a visitor, `ref` reaches only other public queries and indexes. An override that is decorated again does not
+   * inherit the option. Together with `roles`, `access` or `internal`, it throws `InvalidArgument`.
+   */
+  readonly public?: boolean;
 }
 
 export interface InputOptions {
@@ -52,7 +71,7 @@ export interface OperationOptions extends RoleOptions {
   readonly internal?: boolean;
 }
 
-export interface QueryOptions extends OperationOptions, InputOptions {
+export interface QueryOptions extends OperationOptions, InputOptions, PublicOptions {
   /**
    * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
    *
@@ -96,7 +115,7 @@ export interface IndexConstraints {
   readonly countPrefix?: number;
 }
 
-export interface IndexOptions extends IndexConstraints {
+export interface IndexOptions extends IndexConstraints, PublicOptions {
   /**
    * In a class with `static readonly partitioned = true`, each key must begin with the partition of its entity,
    * unless this is true. Clients can list a global index, but partitioned classes cannot read it with `ref`. If it
@@ -127,7 +146,7 @@ export type TagKind = OperationKind | 'index' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
 export interface MemberTag
-  extends OperationOptions, Pick<CommandOptions, 'creates'>, Pick<IndexOptions, 'access'> {
+  extends OperationOptions, PublicOptions, Pick<CommandOptions, 'creates'>, Pick<IndexOptions, 'access'> {
   readonly kind: TagKind;
   readonly member: string;
   readonly input?: InputSchemas;
@@ -213,7 +232,7 @@ export function memberDecorator<Decorator, Options>(
 ): OptionalCallDecorator<Decorator, Options> {
   const decorator = (...args: unknown[]): unknown =>
     isCall(args)
-      ? createTagDecorator({ kind, ...toOptions(args[0]), ...fixed })
+      ? createTagDecorator({ kind, ...toOptions(kind, args[0]), ...fixed })
       : createTagDecorator({ kind, ...fixed })(...args);
   return decorator as OptionalCallDecorator<Decorator, Options>;
 }
@@ -231,11 +250,13 @@ const TAGS = 'decoraft:tags';
 /**
  * Picks the options that a node applies, and those needed to detect an outdated operation table.
  */
-function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
+function toOptions(kind: TagKind, options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
   const { creates, was, internal } = given;
   const { access } = given as IndexOptions;
+  if (given['public'] === true) assertMayBePublic(kind, given);
   return {
+    ...(given['public'] === true && { public: true }),
     // Rejects `undefined` too: a missing constant must not open a method to all callers.
     ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
     ...(access && { access }),
@@ -244,6 +265,17 @@ function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
     ...(typeof internal === 'boolean' ? { internal } : {}),
     ...(typeof creates === 'boolean' ? { creates } : {}),
   };
+}
+
+function assertMayBePublic(kind: TagKind, options: Readonly<Record<string, unknown>>): void {
+  if (kind !== 'qry' && kind !== 'index') {
+    const message = `@${kind} has the option public, but visitors may only call a @qry or an @index; use roles instead`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  const restriction = ['roles', 'access', 'internal'].find((name) => options[name]);
+  if (!restriction) return;
+  const message = `@${kind} has the option public, which admits every caller, and also ${restriction}; remove one of them`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 function createTagDecorator(tagOptions: Omit<MemberTag, 'member'>) {
@@ -307,6 +339,7 @@ export function getFirstName(type: { readonly prototype: object }, member: strin
  */
 export function getRoles(instance: object, member: string): readonly string[] | undefined {
   const tags = listTags(instance, member);
+  if (tags[0]?.public) return PUBLIC_ROLES;
   const tag = tags.find((each) => each.roles);
   const { access, name, roles } = instance.constructor as { name: string; access?: unknown; roles?: unknown };
   const indexTag = tags.find(({ kind }) => kind === 'index');

@@ -359,7 +359,13 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const run = this.#sharingRun;
     this.#admit(request, target);
     if (!run) return this.#perform(request);
-    const part = toPart('nested', request, encodeArguments(codec, request), this.#frame.isInRule);
+    const part = toPart(
+      'nested',
+      request,
+      encodeArguments(codec, request),
+      this.#frame.isInRule,
+      this.principal,
+    );
     return copyAgain(codec, run.use(part, this));
   }
 
@@ -372,13 +378,13 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const needsCheck =
       isGuarded &&
       !isInRule &&
-      guard?.admitsEverybody(toAccessRequest(request, request.bound.machine)) === false;
+      guard?.admitsEverybody(toAccessRequest(request, request.bound.machine), this.principal) === false;
     if (!needsCheck) return;
     const run = this.#sharingRun;
     if (!run) return this.#checkAccess(request);
     // The rule of an entity does not see the arguments.
     const args = request.key === undefined ? encodeArguments(codec, request) : '';
-    const check = toPart('check', request, args, isInRule);
+    const check = toPart('check', request, args, isInRule, this.principal);
     const refusal = copyAgain(codec, run.use(check, this)) as Refusal | undefined;
     if (refusal) throw new DecoraftError('PermissionDenied', refusal.message, { data: refusal.data });
   }

@@ -1,8 +1,9 @@
 /** Describes a nested call for the check of its access, and for the memos of live queries. */
-import { bytesToKey, keyToBytes } from '../../base/index.js';
+import { bytesToKey, keyToBytes, type Principal } from '../../base/index.js';
 import type { IndexRange } from '../../protocol/index.js';
 import type { ValueCodec } from '../api/machine.js';
 import type { Part } from '../replica/live/memos.js';
+import { getAudience } from '../replica/live/viewpoint.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
 import type { AccessRequest } from '../replica/registry/seams.js';
@@ -39,10 +40,11 @@ export function toPart(
   { action, bound, key }: Request,
   args: string,
   isInRule: boolean,
+  caller: Principal | undefined,
 ): NestedPart {
   // The encoded arguments include the key.
   const address = args === '' ? `=${key}` : `:${args}`;
-  const id = `${kind} ${action} ${isInRule} ${bound.where}${address}`;
+  const id = `${kind} ${getAudience(caller)} ${action} ${isInRule} ${bound.where}${address}`;
   return { id, kind, action, bound, key, args, isInRule };
 }
 

@@ -1,5 +1,5 @@
 /** Reads and validates `StateMachine.access`. */
-import { DecoraftError, isTrusted } from '../../../base/index.js';
+import { DecoraftError, isPublic, isTrusted } from '../../../base/index.js';
 import { isIndex } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
@@ -34,8 +34,9 @@ function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDecla
       : `needs a key; register the class with entities(${machine.constructor.name})`;
   if (access === 'owner' || access === 'everybody' || typeof access === 'function') return undefined;
   if (access !== undefined) return `is ${JSON.stringify(access)}; ${ADVICE}`;
+  const needsRule = (roles: readonly string[] = []): boolean => !roles.every(isTrusted) && !isPublic(roles);
   const open = getOperations(machine).operations.find(
-    (each) => !each.internal && !isIndex(each) && getRoles(each.name)?.every(isTrusted) === false,
+    (each) => !each.internal && !isIndex(each) && needsRule(getRoles(each.name)),
   );
   return open && `is missing, so a user could call ${open.name} on the entity of another; ${ADVICE}`;
 }

@@ -25,7 +25,7 @@ import { assertAccessDeclared, getAccess } from './declaration.js';
 import type { Root } from '../../transaction/nested-calls.js';
 import { admitsEverybody, findRefusal } from './verdict.js';
 
-type Method = Pick<Operation, 'kind' | 'name'>;
+type Method = Pick<Operation, 'id' | 'kind' | 'name'>;
 
 export class EntityAccess implements Feature, Guard {
   readonly guard: Guard = this;
@@ -46,7 +46,7 @@ export class EntityAccess implements Feature, Guard {
     const { active } = machines.find(call.machine)!;
     const method = this.#getMethod(call);
     const isDecidedInLog = hasRule(active) && method.kind === 'cmd';
-    if (isDecidedInLog || admitsEverybody({ machine: active, method })) return;
+    if (isDecidedInLog || admitsEverybody({ machine: active, method }, caller)) return;
     const key = readArguments()[0] as string | undefined;
     if (!hasRule(active) || key === undefined)
       return this.#checkAlone({ machine: active, key, method }, { principal: caller, isLogged: false });

@@ -10,7 +10,9 @@ import {
   EVERY_USER,
   findMissingRole,
   runUserCode,
+  isPublic,
   isTrusted,
+  isVisitor,
   type KeyPart,
   listKeyParts,
   type Principal,
@@ -42,6 +44,8 @@ export function findRefusal(
   findObserver: FindObserver,
 ): Refusal | undefined {
   const { key, nested, range } = request;
+  if (isPublicQuery(request)) return undefined;
+  if (isVisitor(rules.principal!.id)) return { reason: CLOSED_TO_VISITORS };
   // The principal of a timer may act under another name than the one that pays.
   const caller = copyPrincipal(rules.principal!);
   const isUser = !caller.roles.some(isTrusted);
@@ -60,13 +64,20 @@ export function findRefusal(
   };
 }
 
-/** Whether {@link findRefusal} admits every caller. */
-export function admitsEverybody(request: AccessRequest): boolean {
+/** Whether {@link findRefusal} admits every user or, if the caller is a visitor, every visitor. */
+export function admitsEverybody(request: AccessRequest, caller: Principal | undefined): boolean {
   const { machine, nested } = request;
+  if (isPublicQuery(request)) return true;
+  if (isVisitor(caller?.id)) return false;
   const needsRole = nested !== undefined && !machine.roles.get(nested.id)?.includes(EVERY_USER);
   return !needsRole && findAccess(request) === 'everybody';
 }
 
+const isPublicQuery = ({ machine, method }: AccessRequest): boolean =>
+  method.id !== undefined && isPublic(machine.roles.get(method.id));
+
+const CLOSED_TO_VISITORS =
+  'it is not public; add public: true to its decorator, or call it with ref.asSystem';
 const CLOSED_CLASS =
   'its active class admits no users; declare `access` in that class, or call it with this.asSystem in a workflow, and with ref.asSystem elsewhere';
 const CLOSED_INDEX =

@@ -1,4 +1,10 @@
-import { areEqualPrincipals, type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
+import {
+  areEqualPrincipals,
+  type CheckAccess,
+  DecoraftError,
+  isPublic,
+  type Principal,
+} from '../../../base/index.js';
 import {
   type Call,
   isIndex,
@@ -158,7 +164,9 @@ export class CallChecker {
     const { keys } = machines.getInstances(machine);
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
     // After a rollback, the wider roles may be the very mistake.
-    if (!keys && !machines.activations.of(machine)?.rolledBackFrom) return caller;
+    // A query may be public only because its newest code returns less.
+    const isRolledBack = Boolean(machines.activations.of(machine)?.rolledBackFrom);
+    if (!keys && !isRolledBack && !isPublic(own.roles.get(id))) return caller;
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
     if (!keys || (admitted && areEqualPrincipals(admitted, caller))) return caller;

@@ -32,6 +32,7 @@ import type { CallChecker } from './call-checker.js';
 import type { LiveResults, LiveRoot, WatchedResult } from '../live/live-results.js';
 import type { PartRunner } from '../live/live-run.js';
 import type { Part } from '../live/memos.js';
+import { getAudience } from '../live/viewpoint.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
 import type { CommandObserver } from '../execution/invocation.js';
 import { CallFailed, type UserCall, type UserCalls } from '../execution/user-calls.js';
@@ -229,7 +230,8 @@ export class QueryRunner {
         list
           ? toKeptOutcome(codec.encode(list()))
           : this.#runWatched({ bound, key, readArguments: () => bound.read(args), principal });
-      const part: Part = { kind: 'root', id: `root ${machine.id} ${operation.id} ${bytesToKey(args)}` };
+      const id = `root ${getAudience(principal)} ${machine.id} ${operation.id} ${bytesToKey(args)}`;
+      const part: Part = { kind: 'root', id };
       return this.#resolve(part, describeCommand(bound, key, args, { principal }), run, {
         whole: bound.liveObserver,
       }) as Outcome;

@@ -1,4 +1,4 @@
-import type { Principal } from '../../../base/index.js';
+import { copyPrincipal, isVisitor, type Principal } from '../../../base/index.js';
 import { type Memo, type MemoTable, type Part, SHARED } from './memos.js';
 
 /** The result of a root, with its memo and then one memo for each of its checks. */
@@ -54,10 +54,17 @@ export class Viewpoint {
   }
 }
 
+/**
+ * Must be in the ID of each part. A memo lists no check that every user passes, and a visitor would fail such a check.
+ * So visitors share results among themselves, but never with users.
+ */
+export const getAudience = (caller: Principal | undefined): string =>
+  isVisitor(caller?.id) ? 'visitors' : 'users';
+
 const callers = new WeakMap<Principal, string>();
 
 function identify(principal: Principal | undefined): string {
   if (!principal) return 'unchecked';
-  if (!callers.has(principal)) callers.set(principal, JSON.stringify(principal));
+  if (!callers.has(principal)) callers.set(principal, JSON.stringify(copyPrincipal(principal)));
   return callers.get(principal)!;
 }

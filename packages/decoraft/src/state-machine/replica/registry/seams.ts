@@ -218,7 +218,8 @@ export interface AccessRequest {
   readonly machine: RegisteredMachine;
   /** Absent for an index, a single machine, and the events of all keys. */
   readonly key?: string | undefined;
-  readonly method: Pick<Operation, 'kind' | 'name'>;
+  /** Only a command may lack its `id`. */
+  readonly method: Pick<Operation, 'kind' | 'name'> & Partial<Pick<Operation, 'id'>>;
   /** Set for an index. */
   readonly range?: IndexRange;
   /** Set for a call with `ref`, whose roles no node has checked at its arrival. */
@@ -233,8 +234,8 @@ export interface Guard {
   check(request: AccessRequest, rules: RuleRunner): void;
   /** Like {@link check}, for the command of a client, which has passed {@link admit}. */
   checkAdmitted(request: AccessRequest, rules: RuleRunner): void;
-  /** Whether {@link check} passes for every principal, so that callers may share a result. */
-  admitsEverybody(request: AccessRequest): boolean;
+  /** Whether {@link check} passes for every user or, if `caller` is a visitor, for every visitor. */
+  admitsEverybody(request: AccessRequest, caller: Principal | undefined): boolean;
   /** Checks a subscription just before it begins. */
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
   /** Whether a change of the instance may end subscriptions. */

@@ -1,0 +1,97 @@
+/**
+ * # The address of a visitor
+ *
+ * A visitor has no ID, so its quotas belong to its address. A proxy appends the address of its caller to the header
+ * `X-Forwarded-For`. The start of that list comes from the visitor, and may say anything. So the list is read from its
+ * end, and only for as long as each entry was written by a trusted proxy.
+ */
+import { BlockList, isIP, isIPv4 } from 'node:net';
+import { DecoraftError } from '../../base/index.js';
+
+/** The option `visitors`. */
+export interface VisitorOptions {
+  /**
+   * The proxies whose header `X-Forwarded-For` counts: IP addresses such as `127.0.0.1`, or networks such as
+   * `10.0.0.0/8`. None by default, so all visitors behind one proxy would share the quotas of one address.
+   */
+  readonly trustedProxies?: readonly string[] | undefined;
+}
+
+/** The origin of a connection or of an HTTP request. */
+export interface Sender {
+  /** `host:port` of the other end of the socket. */
+  readonly remoteAddress: string;
+  /** The header `X-Forwarded-For`. */
+  readonly forwardedFor?: string | undefined;
+}
+
+/**
+ * The prefixes, in hexadecimal, of IPv6 addresses that stand for an IPv4 address: mapped (RFC 4291), NAT64 (RFC 6052)
+ * and 6to4 (RFC 3056).
+ */
+const EMBEDDED_IPV4 = /^(?:0{20}ffff|0064ff9b0{16}|2002)(.{8})/;
+
+export class VisitorAddresses {
+  readonly #proxies = new BlockList();
+
+  /** @throws DecoraftError `InvalidArgument` */
+  constructor({ trustedProxies = [] }: VisitorOptions) {
+    for (const proxy of trustedProxies) {
+      const [, host = '', bits] = /^([^/]*)(?:\/(\d+))?$/.exec(proxy) ?? [];
+      const maxBits = isIPv4(host) ? 32 : 128;
+      if (!isIP(host) || Number(bits) > maxBits) {
+        const problem = `${JSON.stringify(proxy)} is not an IP address or a network`;
+        const message = `visitors.trustedProxies: ${problem}; write it like '10.0.0.9' or '10.0.0.0/8'`;
+        throw new DecoraftError('InvalidArgument', message);
+      }
+      this.#proxies.addSubnet(host, Number(bits ?? maxBits), getFamily(host));
+    }
+  }
+
+  /** Whether the sender has a header `X-Forwarded-For`, but is not a trusted proxy. */
+  ignoresHeader({ forwardedFor, remoteAddress }: Sender): boolean {
+    return forwardedFor !== undefined && !this.#isTrusted(getHost(remoteAddress));
+  }
+
+  /** Returns an IPv4 address or an IPv6 network. A transport without IP addresses has other names for its hosts. */
+  find({ forwardedFor = '', remoteAddress }: Sender): string {
+    const reported = forwardedFor.split(',');
+    let host = getHost(remoteAddress);
+    while (this.#isTrusted(host)) {
+      const caller = getHost(reported.pop()?.trim() ?? '');
+      if (!isIP(caller)) break;
+      host = caller;
+    }
+    return isIP(host) === 6 ? toNetwork(host) : host;
+  }
+
+  #isTrusted(host: string): boolean {
+    return isIP(host) !== 0 && this.#proxies.check(host, getFamily(host));
+  }
+}
+
+const getFamily = (host: string) => (isIPv4(host) ? 'ipv4' : 'ipv6');
+
+/** Removes the port, which some proxies also add to the header, and the zone. */
+function getHost(address: string): string {
+  const host = isIP(address) ? address : address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+  return host.replace(/%.*/, '');
+}
+
+/** One household may choose any address of its /56 network (RFC 6177). */
+function toNetwork(ipv6: string): string {
+  const digits = toHexadecimal(ipv6);
+  const [, ipv4] = EMBEDDED_IPV4.exec(digits) ?? [];
+  if (ipv4) return Buffer.from(ipv4, 'hex').join('.');
+  return `${digits.slice(0, 4)}:${digits.slice(4, 8)}:${digits.slice(8, 12)}:${digits.slice(12, 14)}00::/56`;
+}
+
+/** Returns all 32 digits. */
+function toHexadecimal(ipv6: string): string {
+  // `URL` converts a dotted end to groups, and letters to lower case.
+  const canonical = new URL(`http://[${ipv6}]`).hostname.slice(1, -1);
+  const [head = '', tail = ''] = canonical
+    .split('::')
+    .map((half) => half.replaceAll(/(\w+):?/g, (_, group: string) => group.padStart(4, '0')));
+  return head + tail.padStart(32 - head.length, '0');
+}
