@@ -414,11 +414,12 @@ export class SimulatedNode {
   }
 }
 
-/** Reads tokens as JSON, and keeps the user's `authorize` away from the machines of the simulator. */
+/** Reads tokens as JSON, admits visitors, and keeps the user's `authorize` away from the machines of the simulator. */
 function toSecurityOptions({ authorize, ...access }: AccessOptions): SecurityOptions {
   return {
     ...access,
-    auth: ({ token = '' }) => JSON.parse(token) as Principal,
+    auth: ({ token }) => (token === undefined ? undefined : (JSON.parse(token) as Principal)),
+    visitors: {},
     authorize:
       authorize && ((principal, call) => call.target.startsWith('simulation-') || authorize(principal, call)),
   };

@@ -1,13 +1,16 @@
 import { DecoraftError, hasCode, NO_BYTES, type Principal, type Random, sleep } from '../../base/index.js';
 import {
+  decodeQuery,
   decodeResponse,
   DEFAULT_GROUP,
   encodeProposal,
   GROUP_METHOD,
   groupServiceName,
+  operationId,
 } from '../../protocol/index.js';
 import { type Channel, methodId, openChannel, serviceId } from '../../rpc/index.js';
 import type { Quotas } from '../../rpc/server/index.js';
+import { InvariantViolated } from '../checkers/history.js';
 import type { SimulatedCluster } from '../cluster.js';
 import { choose, MachineClock, millisecondsBetween, type Randomness } from '../scheduler.js';
 import type { SimulatedProcess } from '../simulated-process.js';
@@ -32,6 +35,9 @@ const GROUP = serviceId(groupServiceName(DEFAULT_GROUP));
 const CALL = { timeoutMs: 3_000 };
 const MAX_CHANNELS = 12;
 const MAX_PAUSE_MS = 100;
+/** The part of the connections and HTTP requests that have no token. */
+const VISITOR_SHARE = 0.15;
+const PUBLIC_QUERY = 'read';
 
 /**
  * A process with a valid token that sends bursts of {@link HostileMessages} to all nodes, and awaits nothing.
@@ -42,6 +48,7 @@ export class HostileClient {
   readonly #random: Random;
   readonly #process: SimulatedProcess;
   readonly #messages: HostileMessages;
+  readonly #visitorChannels = new WeakSet<Channel>();
   #channels: Channel[] = [];
   #isStopped = false;
 
@@ -94,18 +101,33 @@ export class HostileClient {
     const { clock } = this.#process;
     const transport = this.#world.network.dialer(HOSTILE.id, this.#process);
     const address = choose(this.#random, this.#cluster.addresses);
-    this.#channels.push(await openChannel(address, { clock, transport, token: JSON.stringify(HOSTILE) }));
+    const token = this.#drawToken();
+    const channel = await openChannel(address, { clock, transport, token });
+    this.#channels.push(channel);
+    if (token === undefined) this.#visitorChannels.add(channel);
+  }
+
+  #drawToken(): string | undefined {
+    return this.#random() < VISITOR_SHARE ? undefined : JSON.stringify(HOSTILE);
+  }
+
+  #reportVisitor(action: string): void {
+    const finding = `a visitor could ${action}`;
+    this.#world.fail(new InvariantViolated({ fact: 'visitors', finding, nodes: [], indexes: [] }));
   }
 
   /** Runs in the process of a node, like a request that its port has received. */
   #attackOverHttp(): void {
-    const request = this.#messages.drawRequest(JSON.stringify(HOSTILE));
+    const token = this.#drawToken();
+    const request = this.#messages.drawRequest(token);
     const { api, process } = choose(this.#random, this.#cluster.nodes);
     if (!api || !process) return;
     const ended = new AbortController();
     const send = async (): Promise<void> => {
       // Never reads a stream, so its items pile up.
       const { body, status } = await api({ ...request, ended: ended.signal });
+      if (token === undefined && status === 200 && !request.path.endsWith(`/${PUBLIC_QUERY}`))
+        this.#reportVisitor(`request ${request.path}`);
       const isDiskFault = /"title":"(?:DiskFailed|Corrupted)"/.test(body as string);
       if (status === 500 && !isDiskFault)
         throw new DecoraftError('Internal', `${request.path}: ${body as string}`);
@@ -121,15 +143,23 @@ export class HostileClient {
     // Reads only the first item, so the others pile up.
     const open = (method: string, payload: Uint8Array) =>
       channel.stream(GROUP, methodId(method), payload, CALL)[Symbol.asyncIterator]().next();
+    const isVisitor = this.#visitorChannels.has(channel);
+    const query = async (payload: Uint8Array): Promise<void> => {
+      const { replies } = decodeResponse(await call(GROUP_METHOD.query, payload));
+      const served = decodeQuery(payload).calls.filter((_, at) => replies[at]?.outcome.kind === 'value');
+      if (isVisitor && served.some(({ operation }) => operation !== operationId(PUBLIC_QUERY)))
+        this.#reportVisitor('call a query that is not public');
+    };
     if (this.#random() < 0.15) return this.#attackOverHttp();
-    if (this.#random() < 0.7) {
+    if (this.#random() < (isVisitor ? 0.2 : 0.7)) {
       const proposal = messages.drawProposal();
       const [reply] = decodeResponse(await call(GROUP_METHOD.propose, encodeProposal(proposal))).replies;
+      if (isVisitor) this.#reportVisitor(`propose ${proposal.kind}`);
       return reply?.outcome.kind === 'value' && messages.noteApplied(proposal, reply.index);
     }
     const anyMethod = choose(this.#random, Object.values(GROUP_METHOD));
     return choose<() => unknown>(this.#random, [
-      () => call(GROUP_METHOD.query, messages.drawQuery()),
+      () => query(messages.drawQuery()),
       () => call(GROUP_METHOD.relayKeepAlive, messages.drawPositions()),
       () => open(GROUP_METHOD.relayEvents, messages.drawPositions()),
       async () => {

@@ -5,6 +5,8 @@
  * must make progress. `messages.ts` draws its messages and HTTP requests, `client.ts` sends them, `target.ts`
  * has the machines that it may call, and `check.ts` says what it must not achieve.
  *
+ * Some of its connections and requests have no token. These visitors must only reach the public query `read`.
+ *
  * Not simulated: the time that requests take, and TLS. `bench/hostile/main.ts` attacks real processes.
  */
 import { entities } from '../../state-machine/index.js';

@@ -129,7 +129,7 @@ export class HostileMessages {
   }
 
   /** Draws a request to the HTTP API. */
-  drawRequest(token: string): Omit<ApiRequest, 'ended'> {
+  drawRequest(token: string | undefined): Omit<ApiRequest, 'ended'> {
     const [usualMethod, [operation, args, key]] = this.#pick<() => ['GET' | 'POST', NamedCall]>(
       () => ['POST', this.#drawCommand()],
       () => ['POST', this.#drawCommand()],
@@ -149,7 +149,7 @@ export class HostileMessages {
       path: `/api/${this.#rarely(this.#pick(...PATHS), `${instance}/${operation}`)}`,
       query: method === 'GET' ? String(new URLSearchParams(texts)) : '',
       headers: {
-        authorization: `Bearer ${token}`,
+        authorization: token && `Bearer ${token}`,
         'content-type': 'application/json',
         accept: this.#pick('*/*', 'text/event-stream'),
         'idempotency-key': this.#pick(undefined, this.#drawText(), String(this.#drawId())),

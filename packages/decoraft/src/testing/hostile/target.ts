@@ -57,7 +57,7 @@ export class Target extends StateMachine {
     this.schedule(delayMs, 'publish', topic.slice(0, 8), 1);
   }
 
-  @qry read(bytes: number): Uint8Array {
+  @qry({ public: true }) read(bytes: number): Uint8Array {
     return new Uint8Array(Math.min(bytes, MAX_RESULT_BYTES));
   }
 
