@@ -7,6 +7,10 @@
  *
  * That order alone could starve a lane, such as one whose last call has met a garbage collection. So a tenth of the
  * time goes to the lanes that have waited longest.
+ *
+ * One request is several pieces of work. Among thousands of light sources, the first piece would make its lane the
+ * heaviest, and each further piece would wait for all others. So a turn may come with a *grace*: a little time, for
+ * which the next pieces go first.
  */
 import { Heap, WaitQueue, type WaitQueueEntry } from '../base/index.js';
 
@@ -16,6 +20,9 @@ const HALF_LIFE_MS = 1_000;
 const UNKNOWN_MS = 1;
 /** A lane without work is forgotten after this time. */
 export const LANE_MEMORY_MS = 10_000;
+
+/** A grace that is not used ends after this time. */
+const GRACE_PERIOD_MS = 250;
 
 const OLDEST_SHARE = 0.1;
 /** The oldest lane goes first once it has earned this time. */
@@ -34,6 +41,10 @@ export class Lane extends WaitQueue<() => void> {
   updatedMs: number;
   /** The time of its last work that has waited. */
   lastMs = 0;
+  /** Whether its current wait is within a grace. */
+  #continues = false;
+  #graceLeftMs = 0;
+  #graceEndMs = -Infinity;
 
   constructor(source: unknown, nowMs: number) {
     super();
@@ -44,6 +55,21 @@ export class Lane extends WaitQueue<() => void> {
   charge(durationMs: number, nowMs: number): void {
     this.usedMs = this.usedMs * Math.exp((Math.LN2 * (this.updatedMs - nowMs)) / HALF_LIFE_MS) + durationMs;
     this.updatedMs = nowMs;
+    this.#graceLeftMs -= durationMs;
+  }
+
+  /** Returns the time by which the lane is ordered during this wait. */
+  beginWait(nowMs: number): number {
+    this.charge(0, nowMs);
+    this.#continues = this.#graceLeftMs > 0 && nowMs < this.#graceEndMs;
+    return this.#continues ? 0 : this.usedMs;
+  }
+
+  /** Must be called at the start of a turn. Does nothing if a grace has brought that turn. */
+  beginGrace(graceMs: number, nowMs: number): void {
+    if (this.#continues) return;
+    this.#graceLeftMs = graceMs;
+    this.#graceEndMs = nowMs + GRACE_PERIOD_MS;
   }
 }
 
@@ -88,8 +114,8 @@ export class FairQueue {
   }
 
   add(lane: Lane, nowMs: number): void {
-    lane.charge(0, nowMs);
-    this.#byUse.push({ entry: this.#byAge.add(lane), usedMs: lane.usedMs, number: this.#ticketCount++ });
+    const usedMs = lane.beginWait(nowMs);
+    this.#byUse.push({ entry: this.#byAge.add(lane), usedMs, number: this.#ticketCount++ });
   }
 
   /** The lane that has the next turn. The queue must not be empty. */

@@ -402,6 +402,7 @@ export class WorkScheduler {
         if (mustWait) return this.#planSlice();
       }
       const lane = this.#turn ?? queue.take();
+      if (!this.#turn && queue.kind === VISITORS) lane.beginGrace(SLICE_MS, this.#clock.monotonicMs());
       const pauseMs = this.#getPauseMs(lane);
       if (pauseMs > 0) this.#setAside(queue, lane, pauseMs);
       else this.#runFirst(queue, lane);

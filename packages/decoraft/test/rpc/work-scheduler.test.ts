@@ -73,6 +73,22 @@ it('visitors use half of the time of an idle node, and a light one passes the ot
   expect(hasRun).toBe(true);
 });
 
+it('a request of a visitor waits for a crowd once, and not before each of its pieces', () => {
+  const { callbacks, clock, runFor, scheduler } = start();
+  const durationsMs: number[] = [];
+  const continueRequest = (source: string, piecesLeft: number, startMs?: number): void =>
+    scheduler.enqueue('queries', source, () => {
+      const firstMs = startMs ?? clock.now();
+      clock.advance(1);
+      if (piecesLeft > 1) callbacks.push(() => continueRequest(source, piecesLeft - 1, firstMs));
+      else durationsMs.push(clock.now() - firstMs);
+    });
+  for (let host = 0; host < 1_000; host++) continueRequest(`decoraft:visitor:${host}`, 3);
+  runFor(7_000);
+  expect(durationsMs).toHaveLength(1_000);
+  expect(Math.max(...durationsMs)).toBeLessThan(100);
+});
+
 it('a flood of connections leaves turns for work', () => {
   const { callbacks, keepBusy, scheduler, usedMs } = start();
   keepBusy('queries', 'ada', 4);
@@ -121,5 +137,5 @@ function start() {
       else clock.advance(1);
     }
   };
-  return { callbacks, keepBusy, runFor, scheduler, usedMs };
+  return { callbacks, clock, keepBusy, runFor, scheduler, usedMs };
 }

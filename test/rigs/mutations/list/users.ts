@@ -107,8 +107,15 @@ export const USERS: readonly Mutation[] = [
     name: 'shared time: heavy users get as many turns as light ones',
     test: 'packages/decoraft/test/rpc/work-scheduler.test.ts',
     file: 'packages/decoraft/src/rpc/fair-queue.ts',
-    find: 'usedMs: lane.usedMs',
-    replace: 'usedMs: 0',
+    find: 'this.#continues ? 0 : this.usedMs',
+    replace: '0',
+  },
+  {
+    name: 'visitors: each piece of a request waits for the whole crowd',
+    test: 'packages/decoraft/test/rpc/work-scheduler.test.ts',
+    file: 'packages/decoraft/src/rpc/fair-queue.ts',
+    find: 'this.#continues ? 0 : this.usedMs',
+    replace: 'this.usedMs',
   },
   {
     name: 'shared time: light users starve a heavy one',
