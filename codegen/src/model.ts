@@ -362,6 +362,7 @@ export interface DecoratorModel {
   readonly was: OptionModel<string>;
   readonly internal: OptionModel<boolean>;
   readonly creates: OptionModel<boolean>;
+  readonly dropIfMissing: OptionModel<boolean>;
   /** Whether its roles may include users. */
   readonly admitsUsers: OptionModel<boolean>;
   /** Set for an `@index` with the option `countPrefix`. */
@@ -490,6 +491,12 @@ export function isInternal({ decorators }: MemberModel): boolean {
 export function isCreator({ decorators }: MemberModel): boolean {
   const creates = decorators[0]?.creates;
   return creates?.kind === 'given' && creates.value;
+}
+
+/** Whether the command has the option `dropIfMissing`. */
+export function isDroppable({ decorators }: MemberModel): boolean {
+  const dropIfMissing = decorators[0]?.dropIfMissing;
+  return dropIfMissing?.kind === 'given' && dropIfMissing.value;
 }
 
 /** An item of {@link CodeModel.defers}. */

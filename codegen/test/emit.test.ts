@@ -193,6 +193,7 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
       was: none,
       internal: none,
       creates: none,
+      dropIfMissing: none,
       admitsUsers: none,
     },
   ]),

@@ -71,6 +71,7 @@ export const CHANGES: Readonly<Record<string, string>> = {
     this.send(M, '«a¦b»').go(1)`),
   'a default': machine('@cmd go(a = «1¦2»): void {}'),
   'a first command that creates': go('', '«¦@cmd({ creates: true }) open(): void {}»'),
+  'a command that drops messages': machine('@cmd«¦({ dropIfMissing: true })» go(): void {}'),
   'an initial value': go('', 'x = «1¦2»;'),
   'a constructor': go('', 'constructor() { super(); this.n = «1¦2»; }'),
   'a new cleanup': go('', '«¦beforeErasure() { this.n++; }»'),

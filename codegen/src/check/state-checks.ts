@@ -140,8 +140,8 @@ export function checkEvolution(machine: MachineModel): readonly Finding[] {
 /** Options that are not an object literal are reported once, with `consistency`. */
 function checkOptions({ name = '' }: MachineModel, member: MemberModel): readonly Finding[] {
   return member.decorators.flatMap((decorator) => {
-    const { consistency, creates, internal, was } = decorator;
-    return [was, internal, creates]
+    const { consistency, creates, dropIfMissing, internal, was } = decorator;
+    return [was, internal, creates, dropIfMissing]
       .filter((option) => option.kind === 'unreadable')
       .filter((option) => !isSame(option, consistency))
       .map((option) => createUnreadableOption(`${name}.${member.name}`, decorator, option.text));

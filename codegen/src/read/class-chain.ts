@@ -278,12 +278,13 @@ function findReturnedExpressions(body: Node | undefined): readonly Node[] {
 /** Reads the options of a decorator, as far as they are literals. */
 export function readDecoratorOptions(
   decorator: Decorator,
-): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'creates' | 'admitsUsers' | 'isCounted'> {
+): Omit<DecoratorModel, 'alias' | 'name' | 'position'> {
   return {
     consistency: readOption(decorator, 'consistency', findText),
     was: readOption(decorator, 'was', findText),
     internal: readOption(decorator, 'internal', findBoolean),
     creates: readOption(decorator, 'creates', findBoolean),
+    dropIfMissing: readOption(decorator, 'dropIfMissing', findBoolean),
     admitsUsers: readOption(decorator, 'roles', mayNameUsers),
     ...(readOption(decorator, 'countPrefix', () => true).kind === 'given' && { isCounted: true }),
   };
@@ -311,7 +312,7 @@ function mayNameUsers(roles: Node | undefined): boolean {
 
 /**
  * Combines the options of an overriding member's decorator with those of the overridden one: `was`, `roles`,
- * `internal` and `creates` are inherited unless set again.
+ * `internal`, `creates` and `dropIfMissing` are inherited unless set again.
  */
 function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): DecoratorModel {
   return {
@@ -320,6 +321,7 @@ function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): Decorat
     was: own.was.kind === 'not-given' ? inherited.was : own.was,
     internal: own.internal.kind === 'not-given' ? inherited.internal : own.internal,
     creates: own.creates.kind === 'not-given' ? inherited.creates : own.creates,
+    dropIfMissing: own.dropIfMissing.kind === 'not-given' ? inherited.dropIfMissing : own.dropIfMissing,
   };
 }
 

@@ -53,7 +53,16 @@ export function readWorkflowMembers(
     const internal = { kind: 'given', value: member.startsWith('$') } as const;
     const admitsUsers = { kind: 'given', value: false } as const;
     const decorators = [
-      { name, position, internal, admitsUsers, consistency: NOT_GIVEN, was: NOT_GIVEN, creates: NOT_GIVEN },
+      {
+        name,
+        position,
+        internal,
+        admitsUsers,
+        consistency: NOT_GIVEN,
+        was: NOT_GIVEN,
+        creates: NOT_GIVEN,
+        dropIfMissing: NOT_GIVEN,
+      },
     ];
     return {
       ...read({ node, comment: node.getJsDocs().at(-1), decorators }),

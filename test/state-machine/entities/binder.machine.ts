@@ -33,6 +33,10 @@ export class Binder extends StateMachine {
     this.title = '';
   }
 
+  @cmd({ internal: true, dropIfMissing: true }) touch(): void {
+    this.title = 'touched';
+  }
+
   @cmd remove(): void {
     this.destroy();
   }
@@ -66,6 +70,18 @@ export class BinderClerk extends StateMachine {
     this.send(BinderClerk, 'clerks', this.key).perform(['rename']);
   }
 
+  @cmd sendTouch(): void {
+    this.send(Binder, 'binders', this.key).touch();
+  }
+
+  @cmd sendInspect(): void {
+    this.send(BinderClerk, 'clerks', 'inspector').inspect();
+  }
+
+  @cmd({ internal: true, dropIfMissing: true }) inspect(): void {
+    ref(Binder, 'binders', this.key).read();
+  }
+
   @qry describe(): string {
     try {
       return ref(Binder, 'binders', this.key).read();
@@ -76,9 +92,10 @@ export class BinderClerk extends StateMachine {
 }
 
 export class BinderReview extends Workflow {
-  @workflow *run(kind: 'command' | 'query'): Steps<string> {
+  @workflow *run(kind: 'command' | 'droppable' | 'query'): Steps<string> {
     try {
       if (kind === 'command') yield* this.call(Binder, 'binders', 'a').rename('reviewed');
+      else if (kind === 'droppable') yield* this.call(Binder, 'binders', 'a').touch();
       else yield* this.query(Binder, 'binders', 'a').read();
       return 'found';
     } catch (thrown) {

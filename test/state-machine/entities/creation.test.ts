@@ -9,6 +9,7 @@ import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { createReplica, SharedLog, toUser, view } from '../nested/support.js';
 import { createCall } from '../split/group-log.js';
 import { BinderClient } from './generated/binder.client.js';
+import { BinderClerkClient } from './generated/binder-clerk.client.js';
 import { Binder, BinderClerk, BinderReview } from './generated/operations.js';
 
 const QUOTAS = { entities: 9, storedBytes: 1e6, timers: 9, messages: 9, subscriptions: 9, sessions: 9 };
@@ -81,13 +82,16 @@ describe('a class with commands that create', () => {
     expect(listRefusals()).toEqual(whileMissing);
   });
 
-  it.each(['command', 'query'] as const)('lets a run catch the failure of a %s step', async (kind) => {
-    const reviews = testMachine(entities(BinderReview), { receivers: createMachines() });
-    reviews.get('1').start(kind);
-    await reviews.$advanceAsync();
-    const result = expect.stringContaining('NotFound: binders["a"] does not exist');
-    expect(reviews.get('1').status()).toMatchObject({ state: 'completed', result });
-  });
+  it.each(['command', 'droppable', 'query'] as const)(
+    'lets a run catch the failure of a %s step',
+    async (kind) => {
+      const reviews = testMachine(entities(BinderReview), { receivers: createMachines() });
+      reviews.get('1').start(kind);
+      await reviews.$advanceAsync();
+      const result = expect.stringContaining('NotFound: binders["a"] does not exist');
+      expect(reviews.get('1').status()).toMatchObject({ state: 'completed', result });
+    },
+  );
 
   it('can be imported and erased', () => {
     const log = createLog();
@@ -141,6 +145,7 @@ describe('a class with commands that create', () => {
 
   it('cannot be a single machine', () => {
     expect(() => testMachine(new Binder())).toThrow('Binder.create has the option creates');
+    expect(() => testMachine(new BinderClerk())).toThrow('BinderClerk.inspect has the option dropIfMissing');
   });
 });
 
@@ -187,6 +192,49 @@ describe('a late message', () => {
     expect(sendAs(log, 'mallory', 'sendRename', 1)).toEqual(['Overloaded']);
     expect(sendAs(log, 'ada', 'sendRename', 1)).toEqual([undefined]);
     expect(log.replica.messages.status).toEqual({ pending: 0, waiting: 0, failed: accepted + 1 });
+  });
+
+  it('is dropped and counted if its command allows that, so it never fills a quota', () => {
+    const log = createLog();
+    const { semantics } = log.replica;
+    const messages = { ...semantics.messages, maxLate: 8 };
+    Object.defineProperty(log.replica, 'semantics', { value: { ...semantics, messages } });
+    log.call('binders.create', 'a', '');
+    sendAs(log, 'ada', 'sendTouch', 1);
+    expect(log.query('binders.read', 'a')).toBe('touched');
+    log.call('binders.remove', 'a');
+    expect(sendAs(log, 'ada', 'sendTouch', 30)).toEqual([undefined]);
+    log.replica.restore(log.replica.snapshot());
+    expect(sendAs(log, 'ada', 'sendTouch', 30)).toEqual([undefined]);
+    expect(log.replica.messages.status).toEqual({ pending: 0, waiting: 0, failed: 0 });
+    const selections = [{}, { command: 'binders' }, { command: 'binders.rename' }, { key: 'a' }];
+    const dropped = [{ command: 'binders.touch', count: 60 }];
+    expect(selections.map((each) => log.replica.messages.list({ ...each, state: 'failed' }).dropped)).toEqual(
+      [dropped, dropped, undefined, undefined],
+    );
+  });
+
+  it('does not create its entity if it may be dropped, and is kept if another entity is missing', () => {
+    const log = createLog();
+    log.call('clerks.sendInspect', 'a');
+    expect(log.query('clerks.$keys', '', '')).toEqual(['a']);
+    log.call('clerks.sendInspect', 'inspector');
+    expect(log.replica.messages.list({ state: 'failed' })).toMatchObject({
+      records: [{ error: { code: 'NotFound' } }],
+      dropped: [{ command: 'clerks.inspect', count: 1 }],
+    });
+  });
+
+  it('appears in the metrics if it is dropped', async () => {
+    const cluster = await VirtualCluster.start({}, { machines: createMachines });
+    onTestFinished(() => cluster.close());
+    await cluster.during(
+      BinderClerkClient.entities(await cluster.connect(), 'clerks')
+        .get('a')
+        .sendTouch(),
+    );
+    const metrics = await cluster.during(cluster.assembled(await cluster.leader()).monitor.collectMetrics());
+    expect(metrics).toMatch(/^decoraft_messages_dropped_total{.*command="binders.touch".*} 1$/m);
   });
 
   it('differs from a message whose command calls a missing entity, which fills the quota at once', () => {

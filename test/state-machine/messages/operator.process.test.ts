@@ -6,29 +6,31 @@ import { run } from '../../../packages/cli/src/run.js';
 import { MOVES, STAYS } from '../split/support.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers } from '../../support/node-process.js';
+import { BellClient } from './generated/bell.client.js';
 import { BoxClient } from './generated/box.client.js';
-import { Box } from './generated/operations.js';
+import { Bell, Box } from './generated/operations.js';
 
 afterEach(closeAll);
 
 /** Starts split boxes with the dead letters `1` and `2`, and the waiting message `!3`. */
 async function startWithLetters() {
-  const [peers, machines] = [await freePeers(['a']), { boxes: entities(Box) }];
+  const [peers, machines] = [await freePeers(['a']), { boxes: entities(Box), bells: entities(Bell) }];
   const node = later(
     await startNode({ id: 'a', dataDir: ':memory:', peers, machines, placement: {}, logger: noopLogger }),
   );
   await node.splitGroup('boxes');
-  const boxes = BoxClient.entities(later(await connect([node.address])), 'boxes');
+  const cluster = later(await connect([node.address]));
+  const boxes = BoxClient.entities(cluster, 'boxes');
   const box = boxes.get(MOVES);
   await box.setClosed(true);
   await box.tell(MOVES, '1', '2');
   await box.setClosed(false);
   await boxes.get(STAYS).tell(STAYS, '!3');
-  return { address: node.address, box };
+  return { address: node.address, box, cluster };
 }
 
 it('the command line shows, retries and discards the messages of all parts', async () => {
-  const { address, box } = await startWithLetters();
+  const { address, box, cluster } = await startWithLetters();
   async function messages(...args: string[]): Promise<string> {
     const output: string[] = [];
     const print = (text: string): void => void output.push(text);
@@ -55,4 +57,7 @@ it('the command line shows, retries and discards the messages of all parts', asy
   expect(await messages('--retry', '--all')).toBe('Retried 1 dead letter.');
   expect(await messages('--discard', '--waiting', '--key', STAYS)).toBe('Discarded 1 waiting message.');
   expect([await box.read(), await messages('--json')]).toEqual([['2'], '[]']);
+  await BellClient.entities(cluster, 'bells').get(STAYS).pull(MOVES);
+  await cluster.waitForMessages();
+  expect(await messages()).toMatch(/main--\d: bells.ring has dropped 1 for missing entities/);
 });

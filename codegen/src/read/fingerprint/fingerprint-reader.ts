@@ -27,6 +27,7 @@ import {
   type CodeModel,
   getFirstName,
   isCreator,
+  isDroppable,
   isIndexMember,
   type MachineModel,
   type MemberModel,
@@ -179,9 +180,8 @@ function listParts(
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map((command) => {
       const closure = closeCommand(command, members, graph, setup);
-      // The option `creates` changes the behaviour of the commands that lack it.
-      const needsEntity = commands.some(isCreator) && !isCreator(command);
-      const hash = needsEntity ? digest(closure.hash, 'needs its entity') : closure.hash;
+      const ifMissing = describeMissingEntity(command, commands);
+      const hash = ifMissing === undefined ? closure.hash : digest(closure.hash, ifMissing);
       return [`command ${getFirstName(command)}`, { ...closure, hash }] as const;
     }),
     ...operations
@@ -191,6 +191,13 @@ function listParts(
     ...state.fields.flatMap(({ isTable, name }) => (isTable ? listTableParts(name, members, graph) : [])),
     ['hooks', graph.close(...hooks, initializers, rollback, decorators, graph.listMixins(), ...access)],
   ]);
+}
+
+/** Returns what a command does without its entity, unless it creates that. The texts are part of fingerprints. */
+function describeMissingEntity(command: MemberModel, commands: readonly MemberModel[]): string | undefined {
+  if (isDroppable(command)) return 'drops its message';
+  // The option `creates` changes the behaviour of the commands that lack it.
+  return commands.some(isCreator) && !isCreator(command) ? 'needs its entity' : undefined;
 }
 
 /** A run finds its class by this part alone, so that of a workflow includes the code that sets the class up. */

@@ -81,12 +81,15 @@ async function show(invocation: Invocation, groups: readonly string[], filter: F
   const exitCode = await visit(invocation, groups, async (admin, group) => {
     for (const state of states) {
       const list = await admin.listMessages({ ...filter, state });
-      if (list.count > 0) lists.push({ group, state, ...list });
+      if (list.count > 0 || list.dropped) lists.push({ group, state, ...list });
     }
   });
-  const lines = lists.flatMap(({ count, group, records, state }) => [
+  const lines = lists.flatMap(({ count, dropped = [], group, records, state }) => [
     `${group}: ${describeCount(state, count)}${count > records.length ? `; the first ${records.length}` : ''}`,
     ...records.flatMap((record) => describeRecord(group, record)),
+    ...dropped.map(
+      (each) => `${group}: ${each.command} has dropped ${formatNumber(each.count)} for missing entities`,
+    ),
   ]);
   invocation.report(lists, lines.length > 0 ? lines : ['No message matches.']);
   return exitCode;

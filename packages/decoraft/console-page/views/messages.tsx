@@ -63,7 +63,7 @@ const renderCall = ({ args, command, error, reached }: MessageRecord) => (
 function MessageTable({ group, service, state }: ViewProps & { readonly state: State }) {
   const [change, setChange] = useState<Change>();
   const source = usePoll(() => service.messages(group.name, { state }), [change]);
-  const { count = 0, lastId = 0, records } = source.value ?? {};
+  const { count = 0, dropped = [], lastId = 0, records } = source.value ?? {};
   const renderButtons = (range: Omit<Change, 'action'>, suffix = '') =>
     STATES[state].actions.map((action) => (
       <>
@@ -92,6 +92,11 @@ function MessageTable({ group, service, state }: ViewProps & { readonly state: S
         There is no {STATES[state].noun}.
       </Table>
       {count > 1 && <p>{renderButtons({ from: 0, to: lastId, count }, ' all')}</p>}
+      {dropped.map((each) => (
+        <p class="muted">
+          {each.command} has dropped {formatNumber(each.count)} for missing entities.
+        </p>
+      ))}
       {change && (
         <Dialog
           title={`${ACTIONS[change.action].verb} ${describeCount(state, change.count)}?`}

@@ -301,6 +301,7 @@ export {
 export {
   MAX_LISTED_MESSAGES,
   type MessageError,
+  type DroppedMessages,
   type MessageList,
   type MessageRecord,
   type MessageSelection,

@@ -79,6 +79,15 @@ export interface MessageList {
   readonly lastId: number;
   /** The 100 with the lowest IDs. */
   readonly records: readonly MessageRecord[];
+  /** Set in a list of dead letters if selected commands have dropped messages, unless it selects by `key` or `from`. */
+  readonly dropped?: readonly DroppedMessages[];
+}
+
+/** The messages for a command with `dropIfMissing` that have found no entity, since the group was created. */
+export interface DroppedMessages {
+  /** `machine.method`. */
+  readonly command: string;
+  readonly count: number;
 }
 
 /** The state of a range of `decoraft machine each` in one part of a group. */

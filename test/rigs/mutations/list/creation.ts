@@ -61,6 +61,20 @@ export const CREATION: readonly Mutation[] = [
     replace: '0',
   },
   {
+    name: 'creation: a late message is dropped although its command does not allow that',
+    test: TEST,
+    file: `${MACHINE}/replica/messages/messages.ts`,
+    find: " && this.#core.dispatcher.resolve('cmd', message).dropIfMissing",
+    replace: '',
+  },
+  {
+    name: 'creation: a snapshot forgets the dropped messages',
+    test: TEST,
+    file: `${MACHINE}/replica/messages/message-state.ts`,
+    find: 'for (const [command, count] of this.dropped) head.text(command).u53(count);',
+    replace: '',
+  },
+  {
     name: 'creation: a repair skips the commands that have not found their entity',
     test: 'test/state-machine/repair/candidate.test.ts',
     file: `${MACHINE}/features/repair/candidate.ts`,

@@ -26,6 +26,7 @@ type CallRecord = { key: string; name: string; args: string; principal: string |
 type CommandRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number;
   index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
   result: string }
+type DroppedMessages = { command: string; count: number }
 type EditableValue = { path: string[]; key: string | undefined; type: string; json: string }
 type ErrorCode = "AlreadyExists" | "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" |
   "Corrupted" | "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" |
@@ -43,7 +44,7 @@ type GroupRecord = { name: string; leader: string | undefined; term: number; com
 type MemberProgress = { id: string; address: string; role: MemberRole; appliedIndex: number | undefined }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }
-type MessageList = { count: number; lastId: number; records: MessageRecord[] }
+type MessageList = { count: number; lastId: number; records: MessageRecord[]; dropped?: DroppedMessages[] }
 type MessageRecord = { id: number; kind: "message" | "timer"; sender: string; command: string; key: string |
   undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined;
   reached?: number }

@@ -91,9 +91,18 @@ export interface CommandOptions extends OperationOptions, InputOptions {
    *
    * Once a class has such a command, its other commands and its queries fail with `NotFound` for an entity that does not
    * exist, so a late call cannot bring a deleted entity back. `error.data.missingEntity` has the `machine` and the `key`.
-   * Roles and `access` are checked first. In a class without this option, every command creates.
+   * Roles and `access` are checked first. In a class without this option, every command creates that lacks
+   * {@link dropIfMissing}.
    */
   readonly creates?: boolean;
+  /**
+   * If true, it is normal that the entity of a message for this command does not exist, as with a notification for a
+   * deleted inbox. Decoraft then drops the message and counts it, instead of keeping a dead letter. Must be a literal.
+   *
+   * That also drops a message that arrives before its entity is created, so do not use it for a payment. The command
+   * never creates its entity, and cannot have {@link creates}. Clients, `ref` and workflows receive `NotFound`.
+   */
+  readonly dropIfMissing?: boolean;
 }
 
 export type SubscriptionOptions = OperationOptions;
@@ -146,7 +155,11 @@ export type TagKind = OperationKind | 'index' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
 export interface MemberTag
-  extends OperationOptions, PublicOptions, Pick<CommandOptions, 'creates'>, Pick<IndexOptions, 'access'> {
+  extends
+    OperationOptions,
+    PublicOptions,
+    Pick<CommandOptions, 'creates' | 'dropIfMissing'>,
+    Pick<IndexOptions, 'access'> {
   readonly kind: TagKind;
   readonly member: string;
   readonly input?: InputSchemas;
@@ -252,7 +265,7 @@ const TAGS = 'decoraft:tags';
  */
 function toOptions(kind: TagKind, options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
-  const { creates, was, internal } = given;
+  const { creates, dropIfMissing, was, internal } = given;
   const { access } = given as IndexOptions;
   if (given['public'] === true) assertMayBePublic(kind, given);
   return {
@@ -264,6 +277,7 @@ function toOptions(kind: TagKind, options: unknown): Omit<MemberTag, 'kind' | 'm
     ...(typeof was === 'string' ? { was } : {}),
     ...(typeof internal === 'boolean' ? { internal } : {}),
     ...(typeof creates === 'boolean' ? { creates } : {}),
+    ...(typeof dropIfMissing === 'boolean' ? { dropIfMissing } : {}),
   };
 }
 

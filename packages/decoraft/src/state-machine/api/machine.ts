@@ -504,7 +504,8 @@ export abstract class StateMachine {
    *
    * A message runs exactly once. While a limit, a machine that is not active yet or a failed migration
    * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
-   * dead letter, which `decoraft work messages` retries or discards.
+   * dead letter, which `decoraft work messages` retries or discards. If its entity does not exist, it is only dropped
+   * if its command has the option `dropIfMissing`.
    *
    * @param type The class of the receiver. It only provides its name, and the names and types of its commands.
    * @param address The key of the receiver, if it is an entity. For a class that states no name, such as a

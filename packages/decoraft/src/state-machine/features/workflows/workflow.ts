@@ -42,7 +42,7 @@ import type { InstanceChange } from '../../transaction/changes.js';
 type SignalMethod = (this: Workflow, ...args: unknown[]) => unknown;
 
 /** The options of `@signal({ … })`. */
-export interface SignalOptions extends Omit<CommandOptions, 'creates'> {
+export interface SignalOptions extends Omit<CommandOptions, 'creates' | 'dropIfMissing'> {
   /**
    * Whether the signal may arrive before the start of its run, such as a webhook that overtakes the start. Never
    * set this for an approval: the starter could then choose the arguments afterwards. False by default.

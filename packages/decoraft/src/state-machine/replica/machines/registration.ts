@@ -70,6 +70,8 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'footpri
   readonly addsData: ReadonlyMap<string, boolean>;
   /** The names of the commands with the option `creates`. If there are none, every command creates its entity. */
   readonly creators: readonly string[];
+  /** The names of the commands with the option `dropIfMissing`. They never create their entity. */
+  readonly droppable: readonly string[];
   /** False only for some of Decoraft's own machines: see `without-rollback.ts`. */
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
@@ -102,6 +104,7 @@ export function copyMachine<Changes extends object>(
     initial: machine.initial,
     addsData: machine.addsData,
     creators: machine.creators,
+    droppable: machine.droppable,
     isTransactional: machine.isTransactional,
     roles: machine.roles,
     inputs: machine.inputs,
@@ -132,11 +135,9 @@ export function validateMachine(
   assertTableUpToDate(className, tags, generated.operations);
   const table = entityOptions ? toEntityTable(generated) : generated;
   checkHooks(className, tags, instance);
+  for (const tag of tags.values()) checkCreationOptions(className, tag, entityOptions !== undefined);
   const creators = [...tags.values()].filter(({ creates }) => creates).map(({ member }) => member);
-  if (!entityOptions && creators.length > 0) {
-    const problem = 'has the option creates, but a single machine always exists';
-    throw mistake(className, creators[0]!, `${problem}; remove it, or register entities(${className})`);
-  }
+  const droppable = [...tags.values()].filter((tag) => tag.dropIfMissing).map(({ member }) => member);
   // One entity must not be able to store a value that stops the snapshots of all.
   const isTransactional = entityOptions !== undefined || !runsWithoutRollback(instance);
   if (isTransactional) assertNoHiddenState(className, instance);
@@ -173,6 +174,7 @@ export function validateMachine(
     initial,
     isTransactional,
     creators,
+    droppable,
     addsData: readCommandsThatAddData(instance, tags),
     roles: new Map(
       table.operations.map((operation) => [operation.id, getOperationRoles(instance, operation)]),
@@ -251,6 +253,14 @@ function mergeTags(
     }
   }
   return unique;
+}
+
+function checkCreationOptions(className: string, tag: MemberTag, isEntity: boolean): void {
+  const [option, other] = (['creates', 'dropIfMissing'] as const).filter((name) => tag[name]);
+  if (other) throw mistake(className, tag.member, `has both the options ${option} and ${other}; remove one`);
+  if (!option || isEntity) return;
+  const problem = `has the option ${option}, but a single machine always exists`;
+  throw mistake(className, tag.member, `${problem}; remove it, or register entities(${className})`);
 }
 
 function checkMember(className: string, { input, kind, member }: MemberTag, instance: StateMachine): void {

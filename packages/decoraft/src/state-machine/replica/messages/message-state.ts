@@ -48,6 +48,8 @@ export class MessageState {
   readonly failed: Backlog = { count: 0, bytes: 0 };
   /** The part of {@link failed} that counts in the ledgers of users. */
   readonly failedOfUsers: Backlog = { count: 0, bytes: 0 };
+  /** The number of dropped messages, by `machine.command`. It keeps no keys, because their entities may be erased. */
+  readonly dropped = new Map<string, number>();
   /** The weight of the late letters. */
   #lateWeight = 0;
   /** The part of that weight that users have caused. */
@@ -67,7 +69,7 @@ export class MessageState {
       const reached = reader.u53();
       state.endedRanges.set(chain, { state: reader.u8() === 1 ? 'cancelled' : 'finished', reached });
     }
-    reader.end();
+    while (reader.remaining > 0) state.dropped.set(reader.text(), reader.u53());
     const waiting = new Map<number, Mailbox>();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
     return state;
@@ -81,6 +83,10 @@ export class MessageState {
     const held = this.#lateByUser.get(user);
     const shared = { limit: maxLate, used: ofUsers };
     return !quotas.findExcess({ user, name: 'messages', held, added, shared });
+  }
+
+  countDropped(command: string): void {
+    this.dropped.set(command, (this.dropped.get(command) ?? 0) + 1);
   }
 
   addDeadLetter(letter: StoppedLetter): void {
@@ -125,6 +131,7 @@ export class MessageState {
         .u53(chain)
         .u53(reached)
         .u8(state === 'cancelled' ? 1 : 0);
+    for (const [command, count] of this.dropped) head.text(command).u53(count);
     return {
       head: head.finish(),
       chunks: writeLetters(),

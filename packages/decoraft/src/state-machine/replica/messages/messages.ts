@@ -19,8 +19,9 @@
  *    dead letter, a letter whose command throws waits instead.
  *
  * A letter is **late** if its command needs an entity that does not exist. Any user can cause that for the messages of
- * others, by deleting an entity of its own. So these dead letters count towards no quota, and have a room of their own.
- * If that is full, a late letter is like any other failed one.
+ * others, by deleting an entity of its own. If the command has the option `dropIfMissing`, the letter is **dropped** and
+ * counted. Otherwise its entity may be created later, and must be kept. These dead letters count towards no quota,
+ * and have a room of their own. If that is full, a late letter is like any other failed one.
  *
  * While an operator has **paused** its receiver, a letter gets no attempt, and keeps its place in its
  * mailbox.
@@ -564,6 +565,10 @@ export class Messages implements Delivery {
       else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
+    if (isReceiverMissing(outcome) && this.#core.dispatcher.resolve('cmd', message).dropIfMissing) {
+      this.state.countDropped(formatCommand(this.#core, message));
+      return undefined;
+    }
     if (this.#fitsAsLate(message, outcome)) return outcome;
     return hasRoom || fitsLater ? outcome : waitFor({ kind: 'dead-letter', maxFraction }, NO_ROOM);
   }
@@ -650,9 +655,7 @@ export class Messages implements Delivery {
   }
 
   #fitsAsLate(message: Message, failure: DeliveryFailure): boolean {
-    // The error of a nested call is a copy, which has no such class. So the receiver itself is missing.
-    const isLate = failure.kind === 'failed' && failure.thrown instanceof EntityMissing;
-    return isLate && this.state.hasRoomForLate(message, this.#core.semantics);
+    return isReceiverMissing(failure) && this.state.hasRoomForLate(message, this.#core.semantics);
   }
 
   /** The first round of a shared, recurring timer must not wait for the quota of the user who has started it. */
@@ -822,6 +825,11 @@ export class Messages implements Delivery {
     const name = known ? getFirstName(known) : `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
+}
+
+/** A missing entity in a nested call does not count: its error is a copy, which has no such class. */
+function isReceiverMissing(failure: DeliveryFailure): boolean {
+  return failure.kind === 'failed' && failure.thrown instanceof EntityMissing;
 }
 
 /** Returns the failure that makes a letter wait. */

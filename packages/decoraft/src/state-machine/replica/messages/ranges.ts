@@ -23,7 +23,9 @@ import type { MessageState } from './message-state.js';
 import { formatCommand, listMailboxes, listPending } from './selection.js';
 
 export interface RangeGroup extends Resources {
-  readonly dispatcher: { resolve(kind: 'cmd', call: Call): { read(args: Uint8Array): unknown } };
+  readonly dispatcher: {
+    resolve(kind: 'cmd', call: Call): { readonly dropIfMissing: boolean; read(args: Uint8Array): unknown };
+  };
 }
 
 interface Step {

@@ -1,5 +1,6 @@
 /** Finds the letters that an operator has selected, and describes them. */
 import {
+  type DroppedMessages,
   type MachineId,
   MAX_LISTED_MESSAGES,
   type MessageList,
@@ -80,7 +81,17 @@ export function listMessages(
   }
   const maxLength = count === 1 ? MAX_SINGLE_ARGUMENTS_LENGTH : MAX_ARGUMENTS_LENGTH;
   const records = keepLowestIds(candidates).map((letter) => toRecord(core, letter, maxLength));
-  return { count, lastId, records };
+  const dropped = listDropped(state, selection);
+  return { count, lastId, records, ...(dropped.length > 0 && { dropped }) };
+}
+
+function listDropped({ dropped }: MessageState, selection: MessageSelection): readonly DroppedMessages[] {
+  const { command: name, from = 0, key, state } = selection;
+  // Dropped messages have left neither IDs nor keys.
+  if (state !== 'failed' || from > 0 || key !== undefined) return [];
+  return Array.from(dropped, ([command, count]) => ({ command, count })).filter(
+    ({ command }) => name === undefined || command === name || command.startsWith(`${name}.`),
+  );
 }
 
 function keepLowestIds(letters: readonly StoppedLetter[]): StoppedLetter[] {

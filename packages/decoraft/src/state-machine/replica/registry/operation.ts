@@ -87,6 +87,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly name: string;
   readonly where: string;
   readonly needsEntity: boolean;
+  /** See `CommandOptions.dropIfMissing`. */
+  readonly dropIfMissing: boolean;
   readonly observer: CommandObserver | undefined;
   readonly liveObserver: CommandObserver | undefined;
   /** The same operation in the class of this build, which may have renamed it. */
@@ -120,7 +122,9 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.liveObserver = liveObserver;
     this.own = machine.operations.get(operation.id) ?? operation;
     this.newest = newest ?? this.own;
-    this.needsEntity = machine.creators.length > 0 && !machine.creators.includes(this.own.name);
+    this.dropIfMissing = machine.droppable.includes(this.own.name);
+    const leavesCreationToOthers = machine.creators.length > 0 && !machine.creators.includes(this.own.name);
+    this.needsEntity = this.dropIfMissing || leavesCreationToOthers;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#codec = codec;
     this.#calls = calls;
