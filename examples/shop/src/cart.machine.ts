@@ -22,7 +22,8 @@ export class Cart extends StateMachine {
     this.items = [...this.items, item];
   }
 
-  @cmd({ internal: true }) remove(show: string, seat: string): void {
+  /** A hold may end after its buyer was erased. That must not create her cart again. */
+  @cmd({ internal: true, dropIfMissing: true }) remove(show: string, seat: string): void {
     this.items = this.items.filter((item) => item.show !== show || item.seat !== seat);
   }
 }

@@ -3,41 +3,41 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_3c5353f71f8b } from '../releases/0001-3c5353f71f8b.release.js';
-import { read as part_837d85a38490 } from '../releases/parts/cart-class.837d85a38490.release.js';
-import { read as part_6ff9a952c5d9 } from '../releases/parts/cart-machine-ts.6ff9a952c5d9.release.js';
-import { read as part_d95773fad09a } from '../releases/parts/catalog-ts.d95773fad09a.release.js';
+import { read as release2_7956f252b093 } from '../releases/0002-7956f252b093.release.js';
+import { read as part_656e6c85a9c9 } from '../releases/parts/cart-class.656e6c85a9c9.release.js';
+import { read as part_c64d2bfca5ab } from '../releases/parts/cart-machine-ts.c64d2bfca5ab.release.js';
+import { read as part_a7a2867cf7c6 } from '../releases/parts/catalog-ts.a7a2867cf7c6.release.js';
 import { read as part_a6c23f554c6b } from '../releases/parts/checkout-class.a6c23f554c6b.release.js';
-import { read as part_8635099b1050 } from '../releases/parts/checkout-machine-ts.8635099b1050.release.js';
+import { read as part_35e5150d3c6c } from '../releases/parts/checkout-machine-ts.35e5150d3c6c.release.js';
 import { read as part_d3788ebd9228 } from '../releases/parts/lobby-class.d3788ebd9228.release.js';
-import { read as part_8443381d9cbf } from '../releases/parts/lobby-machine-ts.8443381d9cbf.release.js';
+import { read as part_2e1575d17ec7 } from '../releases/parts/lobby-machine-ts.2e1575d17ec7.release.js';
 import { read as part_6dbfe05a73d4 } from '../releases/parts/order-class.6dbfe05a73d4.release.js';
-import { read as part_e22fe7133058 } from '../releases/parts/order-machine-ts.e22fe7133058.release.js';
+import { read as part_f3c7d75f38fb } from '../releases/parts/order-machine-ts.f3c7d75f38fb.release.js';
 import { read as part_3e7ae68f065e } from '../releases/parts/show-class.3e7ae68f065e.release.js';
-import { read as part_659b80f51ed4 } from '../releases/parts/show-machine-ts.659b80f51ed4.release.js';
+import { read as part_20a49c51ae56 } from '../releases/parts/show-machine-ts.20a49c51ae56.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: '3c5353f71f8b',
-  number: 1,
+  id: '7956f252b093',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_3c5353f71f8b,
+    release2_7956f252b093,
   ],
   parts: {
-    '837d85a38490': part_837d85a38490,
+    '656e6c85a9c9': part_656e6c85a9c9,
     'a6c23f554c6b': part_a6c23f554c6b,
     'd3788ebd9228': part_d3788ebd9228,
     '6dbfe05a73d4': part_6dbfe05a73d4,
     '3e7ae68f065e': part_3e7ae68f065e,
-    '6ff9a952c5d9': part_6ff9a952c5d9,
-    'e22fe7133058': part_e22fe7133058,
-    'd95773fad09a': part_d95773fad09a,
-    '659b80f51ed4': part_659b80f51ed4,
-    '8635099b1050': part_8635099b1050,
-    '8443381d9cbf': part_8443381d9cbf,
+    'c64d2bfca5ab': part_c64d2bfca5ab,
+    'f3c7d75f38fb': part_f3c7d75f38fb,
+    'a7a2867cf7c6': part_a7a2867cf7c6,
+    '20a49c51ae56': part_20a49c51ae56,
+    '35e5150d3c6c': part_35e5150d3c6c,
+    '2e1575d17ec7': part_2e1575d17ec7,
   },
 });

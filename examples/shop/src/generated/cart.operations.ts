@@ -15,18 +15,18 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Cart', {
-    id: 'bcc658924943',
+    id: '1aa4da39ba8d',
     fingerprint: {
       access: 'ab84194aa127',
       'command add': 'e6c0b3d73d8c',
-      'command remove': '56c142313a6b',
+      'command remove': '871c93c21637',
       'field items': '17b5f9153100',
       hooks: '46e81a0da131',
-      bundle: '77b5a1fec249',
+      bundle: 'd24c13e86341',
     },
   }),
   sources: {
-    '../cart.machine.ts': '66522e94',
+    '../cart.machine.ts': '5d91ad76',
   },
 });
 export type Cart = Source;
