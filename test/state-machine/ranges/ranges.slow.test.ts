@@ -1,9 +1,12 @@
 import { StateMachine } from 'decoraft';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { ALL_SLOTS, machineId } from 'decoraft/internal/protocol';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it } from 'vitest';
+import { createCall } from '../split/group-log.js';
+import { STAYS } from '../split/support.js';
 import { Drive } from './drive.js';
 import { Folder } from './generated/operations.js';
 import { FirstFolder, PartitionedFolder, ReversedFolder } from './releases.js';
@@ -356,6 +359,18 @@ describe('in a split group', () => {
       expect(drive.countStamps(keys)).toEqual({ ['x'.repeat(16)]: 32 });
     },
   );
+
+  it('a repeated command still names the slots of its range after a restart', () => {
+    const drive = new Drive();
+    drive.split();
+    const { root } = drive;
+    const calls = [createCall('stampChildren', [STAYS, 'x'], machineId('folders'))];
+    const proposal = { kind: 'command', origin: root.getOrigin(root.open()), calls } as const;
+    root.append(proposal);
+    root.replica.restore(root.replica.snapshot());
+    const { replies } = root.replica.sessions.get(proposal.origin.session)!;
+    expect(replies.get(proposal.origin.sequence)!.outcome).toMatchObject({ rangeSlots: ALL_SLOTS });
+  });
 
   it('a cascade waits for a part that is down, instead of filling the queue to it', () => {
     const drive = new Drive();

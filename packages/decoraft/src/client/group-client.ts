@@ -8,6 +8,7 @@ import {
   sleep,
 } from '../base/index.js';
 import {
+  ALL_SLOTS,
   checkIndexRange,
   type ChildGroup,
   compareKeys,
@@ -38,6 +39,7 @@ import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
 import { type QueueSource, waitForMessages } from './message-wait.js';
+import { RangeWaits } from './range-wait.js';
 import { LivePages, type PageSource } from './reads/live-pages.js';
 import type { LiveSink, RunningQuery } from './reads/live-query.js';
 import { LiveStream } from './reads/live-stream.js';
@@ -47,7 +49,10 @@ const CHILDREN = methodId(GROUP_METHOD.children);
 /** The pauses while the parts of a split group have different releases of an index. */
 const SWITCH_BACKOFF = { baseMs: 20, maxMs: 250 } as const;
 
-export interface GroupClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
+export interface GroupClientOptions extends Omit<
+  CommandExecutorOptions,
+  'root' | 'router' | 'waitForRanges'
+> {
   readonly logger: Logger;
   /** See `EventDispatcherOptions`. */
   readonly isWaiting: () => boolean;
@@ -66,11 +71,12 @@ export class GroupClient {
   readonly #options: GroupClientOptions;
   /** From the root down to this client. */
   readonly #path: readonly GroupClient[];
+  readonly #part: QueueSource;
   readonly #children: (ChildGroup & { readonly client: GroupClient })[] = [];
   /** By the name of a machine, as far as replies have shown it. All clients of the tree share this map. */
   readonly #isPartitioned: Map<string, boolean>;
 
-  constructor(options: GroupClientOptions, ancestors: readonly GroupClient[] = []) {
+  constructor(options: GroupClientOptions, ancestors: readonly GroupClient[] = [], slots = ALL_SLOTS) {
     const [root] = ancestors;
     const createRouter = <Part>(select: (client: GroupClient) => Part): KeyRouter<Part> => ({
       find: (call) => select((root ?? this).find(call)),
@@ -79,11 +85,20 @@ export class GroupClient {
     this.#options = options;
     this.#path = [...ancestors, this];
     this.#isPartitioned = root ? root.#isPartitioned : new Map();
+    const parent = ancestors.at(-1);
+    this.#part = {
+      slots,
+      parent: parent && parent.#part,
+      describe: (limits) => this.#describe('linearizable', limits),
+      getChild: (child) => this.#addChild(child).#part,
+    };
+    const rangeWaits = new RangeWaits(this.#part, options.ports.clock);
     this.nodes = options.nodes;
     this.commands = new CommandExecutor({
       ...options,
       root: root?.commands,
       router: createRouter(({ commands }) => commands),
+      waitForRanges: (command, rangeSlots) => rangeWaits.wait(command, rangeSlots),
     });
     this.queries = new QueryExecutor(
       options,
@@ -145,14 +160,7 @@ export class GroupClient {
 
   /** See `Cluster.waitForMessages`. */
   waitForMessages(options: CallOptions): Promise<void> {
-    return waitForMessages(this.#toQueueSource(), this.#options.ports.clock, options);
-  }
-
-  #toQueueSource(): QueueSource {
-    return {
-      describe: (options) => this.#describe('linearizable', options),
-      getChild: (child) => this.#addChild(child).#toQueueSource(),
-    };
+    return waitForMessages(this.#part, this.#options.ports.clock, options);
   }
 
   /** Returns `undefined` if the root must decide, because the slot depends on a class that no reply has described. */
@@ -282,7 +290,7 @@ export class GroupClient {
       seen,
       onNewCluster: undefined,
     };
-    const client = new GroupClient(options, this.#path);
+    const client = new GroupClient(options, this.#path, child);
     this.#keepOrder(child, client);
     this.#children.push({ ...child, client });
     return client;

@@ -6,6 +6,7 @@
  *
  * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to its `epoch.ts`, which it replaces
  * when the user or the cluster changes. There, a `group-client.ts` assembles these folders for one Raft group.
+ * In a split group, `message-wait.ts` and `range-wait.ts` wait for the queues between its parts.
  * For the option `actAs`, `user-epochs.ts` keeps one further epoch per user.
  * A folder imports only those above it in this list:
  *

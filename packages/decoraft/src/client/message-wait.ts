@@ -6,7 +6,7 @@
  * since the round before. A busy group always has, so the wait also ends after enough rounds for the longest path.
  */
 import { type Clock, DecoraftError, hasCode, sleep } from '../base/index.js';
-import type { ChildGroup, QueueProgress, SplitInfo } from '../protocol/index.js';
+import type { ChildGroup, QueueProgress, SlotRange, SplitInfo } from '../protocol/index.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 
 /** The longest chain of messages that the wait covers, where each is sent by the command of the one before. */
@@ -15,8 +15,12 @@ const MAX_POLL_MS = 100;
 
 /** A group, or one part of it. */
 export interface QueueSource {
+  /** The slots of this part and of its descendants. */
+  readonly slots: SlotRange;
+  readonly parent: QueueSource | undefined;
   /** Must be linearizable, and must make later queries of this part see at least the same state. */
   describe(options: CallOptions): Promise<SplitInfo>;
+  /** Returns the same object for the same child. */
   getChild(child: ChildGroup): QueueSource;
 }
 
@@ -40,17 +44,11 @@ export async function waitForMessages(root: QueueSource, clock: Clock, options: 
       throw thrown;
     });
   };
-  const drain = async (part: QueueSource, first: readonly QueueProgress[]): Promise<void> => {
-    let queues = first;
-    for (let pollMs = 1; queues.some(({ done }, at) => done < first[at]!.added); pollMs *= 2) {
-      await sleep(clock, Math.min(pollMs, MAX_POLL_MS), signal);
-      queues = (await describe(part)).queues;
-    }
-  };
   const runRound = async (part: QueueSource, depth: number): Promise<readonly Visit[]> => {
     const { children, queues } = await describe(part);
     const visits = children.map((child) => runRound(part.getChild(child), depth + 1));
-    const [below] = await Promise.all([Promise.all(visits), drain(part, queues)]);
+    const drained = drain(queues, async () => (await describe(part)).queues, clock, signal);
+    const [below] = await Promise.all([Promise.all(visits), drained]);
     return [{ depth, queues }, ...below.flat()];
   };
 
@@ -60,6 +58,20 @@ export async function waitForMessages(root: QueueSource, clock: Clock, options: 
     const added = visits.flatMap(({ queues }) => queues.map((queue) => queue.added)).join();
     if (added === addedBefore || round >= MAX_CHAIN_LENGTH * countSteps(visits)) return;
     addedBefore = added;
+  }
+}
+
+/** Reads some queues again and again, until each has finished the items that it had in `first`. */
+export async function drain(
+  first: readonly QueueProgress[],
+  read: () => Promise<readonly QueueProgress[]>,
+  clock: Clock,
+  signal?: AbortSignal,
+): Promise<void> {
+  let queues = first;
+  for (let pollMs = 1; queues.some(({ done }, at) => done < first[at]!.added); pollMs *= 2) {
+    await sleep(clock, Math.min(pollMs, MAX_POLL_MS), signal);
+    queues = await read();
   }
 }
 

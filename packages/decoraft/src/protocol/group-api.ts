@@ -26,9 +26,13 @@ import {
   writePositions,
 } from './log-entries.js';
 import { readMany } from './read-many.js';
+import { readSlots, type SlotRange, writeSlots } from './splits.js';
 
 /** The first byte of an outcome with a stack. A value begins with 0, and any other error with 1. */
 const ERROR_WITH_STACK = 2;
+/** The first byte of a value with `rangeSlots`. */
+const VALUE_WITH_SLOTS = 3;
+const SLOTS_BYTES = 16;
 
 /**
  * How fresh a result must be, from weakest to strongest. Each level includes the guarantees of the previous
@@ -200,7 +204,15 @@ export const GROUP_METHOD = {
 
 /** Result of a proposal or query. Deterministic for proposals: errors are part of the result. */
 export type Outcome =
-  | { readonly kind: 'value'; readonly value: Uint8Array }
+  | {
+      readonly kind: 'value';
+      readonly value: Uint8Array;
+      /**
+       * Set if a command has sent ranges to other parts of a split group. Includes the slots of all their entities. The
+       * client must not return the value until the ranges have arrived: see `client/range-wait.ts`.
+       */
+      readonly rangeSlots?: SlotRange;
+    }
   | {
       readonly kind: 'error';
       readonly code: ErrorCode;
@@ -261,8 +273,11 @@ export function encodeResponse(
   const writer = new ByteWriter(8 + leaderAddress.length + bytes).u32(cluster).text(leaderAddress);
   for (const { index, outcome, term } of fitting) {
     writer.u53(index).u53(term);
-    if (outcome.kind === 'value') writer.u8(0).bytes(outcome.value);
-    else {
+    if (outcome.kind === 'value') {
+      const { rangeSlots, value } = outcome;
+      writer.u8(rangeSlots ? VALUE_WITH_SLOTS : 0).bytes(value);
+      if (rangeSlots) writeSlots(writer, rangeSlots);
+    } else {
       // A stack only takes the room that the replies have left.
       const { code, data, message, stack } = outcome;
       if (stack !== undefined) bytes += 4 + 3 * stack.length;
@@ -280,7 +295,7 @@ export function encodeResponse(
 
 /** Returns the encoded size of a result, or an upper bound of that of an error. */
 export function countOutcomeBytes(outcome: Outcome): number {
-  if (outcome.kind === 'value') return outcome.value.length;
+  if (outcome.kind === 'value') return outcome.value.length + (outcome.rangeSlots ? SLOTS_BYTES : 0);
   return 8 + outcome.code.length + 3 * outcome.message.length + outcome.data.length;
 }
 
@@ -316,6 +331,8 @@ export function decodeResponse(bytes: Uint8Array): BatchResponse {
 function readOutcome(reader: ByteReader): Outcome {
   const tag = reader.u8();
   if (tag === 0) return { kind: 'value', value: reader.bytes() };
+  if (tag === VALUE_WITH_SLOTS)
+    return { kind: 'value', value: reader.bytes(), rangeSlots: readSlots(reader) };
   const code = reader.text();
   return {
     kind: 'error',

@@ -282,6 +282,7 @@ export {
   findMovedTo,
   getPartNumber,
   getRootGroup,
+  ALL_SLOTS,
   getSlot,
   hasSlot,
   isChildGroup,
@@ -290,6 +291,7 @@ export {
   MAX_SPLIT_PARTS,
   MAY_HAVE_MOVED,
   readItemParts,
+  readSlots,
   type Receipt,
   type QueueProgress,
   type SplitInfo,
@@ -297,6 +299,7 @@ export {
   SLOT_COUNT,
   type SlotRange,
   writeItemParts,
+  writeSlots,
 } from './splits.js';
 export {
   MAX_LISTED_MESSAGES,

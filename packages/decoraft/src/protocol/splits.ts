@@ -23,6 +23,8 @@ export interface SlotRange {
   readonly to: number;
 }
 
+export const ALL_SLOTS: SlotRange = { from: 0, to: SLOT_COUNT };
+
 /** A group, and the slots that it has received from its parent. Its own children may hold some of them now. */
 export interface ChildGroup extends SlotRange {
   readonly group: string;
@@ -32,6 +34,11 @@ export interface ChildGroup extends SlotRange {
 export const getSlot = (partition: string): number => stableHash(partition);
 
 export const hasSlot = ({ from, to }: SlotRange, slot: number): boolean => from <= slot && slot < to;
+
+export const writeSlots = (writer: ByteWriter, { from, to }: SlotRange): ByteWriter =>
+  writer.u53(from).u53(to);
+
+export const readSlots = (reader: ByteReader): SlotRange => ({ from: reader.u53(), to: reader.u53() });
 
 const CHILD_SUFFIX = /--\d+$/;
 
@@ -83,6 +90,8 @@ export interface SplitInfo {
   readonly partitioned: readonly number[];
   /** The messages that are ready to run here, and those that go to neighbours. */
   readonly queues: readonly QueueProgress[];
+  /** The messages that go to each neighbour: first the parent, also in the root, and then the `children`. */
+  readonly links: readonly QueueProgress[];
 }
 
 /** The items of a queue have rising numbers. */

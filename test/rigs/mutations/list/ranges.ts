@@ -10,6 +10,27 @@ export const RANGES: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'ranges: a command returns before its range has arrived',
+    test: 'test/state-machine/ranges/arrival.slow.test.ts',
+    file: 'packages/decoraft/src/client/commands/command-executor.ts',
+    find: 'if (!rangeSlots) return',
+    replace: 'if (!rangeSlots || rangeSlots) return',
+  },
+  {
+    name: 'ranges: a command only waits for the neighbours of its part',
+    test: 'test/state-machine/ranges/arrival.slow.test.ts',
+    file: 'packages/decoraft/src/client/range-wait.ts',
+    find: 'const { slots } = journey;',
+    replace: 'const { slots } = journey;\n    if (from) return;',
+  },
+  {
+    name: 'ranges: a retry with an idempotency key skips the wait',
+    test: 'test/state-machine/ranges/arrival.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/keys/idempotency-keys.ts',
+    find: ', ...copySlots(kept)',
+    replace: '',
+  },
+  {
     name: 'ranges: an empty filter selects the whole index',
     test: 'test/state-machine/ranges/ranges.slow.test.ts',
     file: 'packages/decoraft/src/state-machine/store/entities/entity-ranges.ts',

@@ -18,6 +18,7 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
+  type SlotRange,
 } from '../../protocol/index.js';
 import { methodId } from '../../rpc/index.js';
 import type { CallArguments } from '../connection/contracts.js';
@@ -49,6 +50,8 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose session it uses. */
   readonly root: CommandExecutor | undefined;
+  /** See `RangeWaits.wait`. */
+  readonly waitForRanges: (command: PendingCommand, slots: SlotRange) => Promise<void>;
 }
 
 /**
@@ -166,8 +169,14 @@ export class CommandExecutor {
     this.#settle(command);
     const { router } = this.#options;
     const moved = reply.outcome.kind === 'error' && router.follow(getReplyError(reply), command.call);
-    if (moved) router.find(moved).#add(command.moveTo(moved));
-    else command.resolve(reply);
+    if (moved) return router.find(moved).#add(command.moveTo(moved));
+    const rangeSlots = reply.outcome.kind === 'value' && reply.outcome.rangeSlots;
+    if (!rangeSlots) return command.resolve(reply);
+    // The command has left the queues and the window, so no other command waits for it.
+    this.#options.waitForRanges(command, rangeSlots).then(
+      () => command.resolve(reply),
+      (thrown: unknown) => command.reject(thrown),
+    );
   }
 
   /**

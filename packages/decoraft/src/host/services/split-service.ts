@@ -41,6 +41,7 @@ export class SplitService {
       settingsIndex,
       partitioned,
       queues,
+      links: split.linkProgress,
     } satisfies SplitInfo);
   }
 

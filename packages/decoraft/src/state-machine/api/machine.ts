@@ -534,6 +534,9 @@ export abstract class StateMachine {
    *
    * - An entity receives the command at most once, also if it has several keys in the index, or moves within it.
    * - An entity is left out if it is created after this command, or is destroyed or leaves the range before its turn.
+   *   In a split group, the call of a client returns when all parts with such entities have received the range, and
+   *   only entities created from then on are sure to be left out. If such a part is down, the command is still applied,
+   *   and the call fails with `Indeterminate`.
    * - The ranges of one sender for one class run in order. A later {@link send} may overtake them.
    * - If a release changes the index meanwhile, the rest becomes one dead letter, whose retry continues the work.
    *

@@ -11,7 +11,13 @@ import {
   keyToBytes,
   type LoggedPrincipal,
 } from '../../../base/index.js';
-import { type EntityAddress, type KeyedCall, ONCE, type Outcome } from '../../../protocol/index.js';
+import {
+  type EntityAddress,
+  type KeyedCall,
+  ONCE,
+  type Outcome,
+  type SlotRange,
+} from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
 import { defineOperations } from '../../replica/machines/definition.js';
@@ -34,6 +40,8 @@ export interface Kept {
   readonly status: 'value' | 'too-large' | 'erased' | Extract<Outcome, { kind: 'error' }>['code'];
   /** The encoded result, or the encoded code that the method has thrown. One character per byte. */
   readonly result: string;
+  /** See `Outcome.rangeSlots`. The first caller may have stopped waiting for the ranges, so a retry must wait too. */
+  readonly rangeSlots?: SlotRange;
   /** See {@link hashEntity}. Set if the result may hold data of an entity. */
   readonly entity?: number;
   /** The number of the principal's next key. */
@@ -120,7 +128,7 @@ export class IdempotencyKeys extends StateMachine {
         data: { message, code: 'IdempotencyKeyReused' },
       });
     }
-    if (kept.status === 'value') return { kind: 'value', value: keyToBytes(kept.result) };
+    if (kept.status === 'value') return { kind: 'value', value: keyToBytes(kept.result), ...copySlots(kept) };
     if (kept.status === 'erased')
       throw new DecoraftError('NotFound', `${first} was executed, but its entity and its result were erased`);
     if (kept.status === 'too-large') {
@@ -271,16 +279,21 @@ const getRequest = ({ call, fingerprint }: KeyedCall): string =>
 const countBytes = ({ key, principal, request, result }: Kept): number =>
   KEY_BYTES + 2 * (key.length + principal.length) + request.length + result.length;
 
+/** The state of this machine must share no object with a reply. */
+function copySlots({ rangeSlots }: Pick<Kept, 'rangeSlots'>): Pick<Kept, 'rangeSlots'> {
+  return rangeSlots ? { rangeSlots: { ...rangeSlots } } : {};
+}
+
 /** Drops the text and the data of an error: they may differ between builds, and the state must not. */
 function reduce(
   outcome: Outcome,
   codec: ValueCodec,
   maxResultBytes: number,
-): Pick<Kept, 'status' | 'result'> {
+): Pick<Kept, 'status' | 'result' | 'rangeSlots'> {
   if (outcome.kind === 'value') {
     const fits = outcome.value.length <= maxResultBytes;
     return fits
-      ? { status: 'value', result: bytesToKey(outcome.value) }
+      ? { status: 'value', result: bytesToKey(outcome.value), ...copySlots(outcome) }
       : { status: 'too-large', result: '' };
   }
   const code: unknown = outcome.data.length > 0 ? Object(codec.decode(outcome.data)).code : undefined;

@@ -65,14 +65,14 @@ export class NamedCalls implements SystemCalls {
 
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const { codec, commands } = this.#core;
-    const change = (bound: BoundOperation): Uint8Array => {
+    const change = (bound: BoundOperation): unknown => {
       const [selection, last] = splitNamedArguments(bound.read(call.args));
-      if (call.operation === DELETE_NAMED.id) return codec.encode(this.#named.delete(selection));
-      if (call.operation === SKIP_NAMED.id)
-        return codec.encode(this.#named.skip(selection, last as string, principal));
-      return codec.encode(this.#named.create(selection, last as WhenFull | null));
+      if (call.operation === DELETE_NAMED.id) return this.#named.delete(selection);
+      if (call.operation === SKIP_NAMED.id) return this.#named.skip(selection, last as string, principal);
+      return this.#named.create(selection, last as WhenFull | null);
     };
-    return commands.runWith(change, call, session, principal);
+    const body = (bound: BoundOperation): Outcome => ({ kind: 'value', value: codec.encode(change(bound)) });
+    return commands.runWith(body, call, session, principal);
   }
 
   check<Checked extends Call>(call: Checked, context: CheckContext): Checked {

@@ -1,5 +1,6 @@
 import { createRefusal, DecoraftError } from '../../../base/index.js';
 import {
+  ALL_SLOTS,
   type ChildGroup,
   compareKeys,
   createMovedError,
@@ -14,9 +15,11 @@ import {
   MAX_PART_BYTES,
   type QueueProgress,
   type SessionId,
+  SLOT_COUNT,
+  type SlotRange,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { Address, Backlog } from '../../replica/common/delivery.js';
+import type { Address, Backlog, NewMessage } from '../../replica/common/delivery.js';
 import type { MachineRegistry } from '../../replica/registry/machine-registry.js';
 import type { Ownership } from '../../replica/registry/seams.js';
 import type { LimitsSource } from '../../replica/sessions/sessions.js';
@@ -86,6 +89,14 @@ export class SplitGroup implements Omit<
     return { added: lastNumber, done: Math.min(lastNumber, ...oldest.map(({ number }) => number - 1)) };
   }
 
+  /** See `SplitInfo.links`. */
+  get linkProgress(): readonly QueueProgress[] {
+    return [this.state.parent, ...this.children.map(({ group }) => group)].map((group) => {
+      const { confirmed = 0, outgoing = [] } = this.findLink(group, 'messages') ?? {};
+      return { added: outgoing.at(-1)?.number ?? confirmed, done: confirmed };
+    });
+  }
+
   isPartitioned(machine: MachineId): boolean {
     return hasPartitions(this.#core.machines.activations.of(machine));
   }
@@ -147,6 +158,19 @@ export class SplitGroup implements Omit<
     const { children, parent } = this.state;
     if (partition === undefined) return [parent, ...children.map(({ group }) => group)].filter(Boolean);
     return this.holdsPartition(partition) ? [] : [this.#findChild(getSlot(partition))?.group ?? parent];
+  }
+
+  findSpreadSlots(messages: readonly NewMessage[]): SlotRange | undefined {
+    let from = SLOT_COUNT;
+    let to = 0;
+    for (const { range } of messages) {
+      if (!range || this.listRoutes(range.partition).length === 0) continue;
+      if (range.partition === undefined) return ALL_SLOTS;
+      const slot = getSlot(range.partition);
+      from = Math.min(from, slot);
+      to = Math.max(to, slot + 1);
+    }
+    return from < to ? { from, to } : undefined;
   }
 
   /** Returns the neighbour that can show an entity; `undefined` if this group can. */

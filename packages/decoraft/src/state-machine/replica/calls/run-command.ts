@@ -33,7 +33,7 @@ export type CommandListener = (
 
 type EntryPosition = Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'>;
 
-type CommandBody = (bound: BoundOperation, args: Uint8Array, obstacles: Obstacles) => Uint8Array;
+type CommandBody = (bound: BoundOperation, args: Uint8Array, obstacles: Obstacles) => Outcome;
 
 /** For runs whose results are discarded. */
 const TRIAL_SEED = new Uint8Array(16);
@@ -103,7 +103,7 @@ export class CommandRunner {
     let outcome: Outcome;
     try {
       const bound = dispatcher.resolve('cmd', call);
-      outcome = { kind: 'value', value: body(bound, call.args, obstacles) };
+      outcome = body(bound, call.args, obstacles);
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       outcome = toErrorOutcome(codec, obstacles.findError() ?? thrown);
@@ -121,7 +121,7 @@ export class CommandRunner {
     let bound: BoundOperation | undefined;
     try {
       bound = dispatcher.resolve('cmd', message);
-      const value = this.#call(bound, message.args, obstacles);
+      const value = this.execute(bound.toInvocation(message.args), position, obstacles);
       options.onCommand?.(message, position, { kind: 'value', value });
       return { kind: 'succeeded', result: value };
     } catch (thrown) {
@@ -140,8 +140,19 @@ export class CommandRunner {
     }
   }
 
-  readonly #call: CommandBody = (bound, args, obstacles) =>
-    this.execute(bound.toInvocation(args), obstacles.position, obstacles);
+  readonly #call: CommandBody = (bound, args, obstacles) => {
+    const { ownership } = this.#core.features;
+    const { instances, result: value } = this.#transact(
+      bound.toInvocation(args),
+      obstacles.position,
+      obstacles,
+    );
+    if (!ownership.hasNeighbours) return { kind: 'value', value };
+    const rangeSlots = ownership.findSpreadSlots(
+      instances.flatMap(({ requests }) => requests?.messages ?? []),
+    );
+    return rangeSlots ? { kind: 'value', value, rangeSlots } : { kind: 'value', value };
+  };
 
   /**
    * Calls `sessionEnded()` of every machine, starting with the first one that has not released everything.
@@ -237,6 +248,10 @@ export class CommandRunner {
     position: CommandPosition,
     obstacles = new Obstacles(position),
   ): Uint8Array {
+    return this.#transact(invocation, position, obstacles).result;
+  }
+
+  #transact(invocation: Invocation, position: CommandPosition, obstacles: Obstacles): Changes {
     const core = this.#core;
     const { args, key, method } = invocation;
     const { id } = method.machine;
@@ -261,6 +276,6 @@ export class CommandRunner {
     });
     this.afterChange?.(changes);
     announce(changes);
-    return changes.result;
+    return changes;
   }
 }

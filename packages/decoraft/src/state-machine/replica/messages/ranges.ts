@@ -11,7 +11,8 @@
  * - It also skips the entities that were created after its arrival. So it ends, whatever its command does.
  * - An entity may move to a place before the cursor. So the range repeats its **pass** until a pass finds nothing new.
  *
- * Each part of a split group runs its own copy of a range. `range-queue.ts` decides which range takes the next step.
+ * Each part of a split group runs its own copy of a range. So the client of the sending command waits until all copies
+ * have arrived: see `client/range-wait.ts`. `range-queue.ts` decides which range takes the next step.
  */
 import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import { type Call, OPERATOR_NAME, type RangeProgress } from '../../../protocol/index.js';

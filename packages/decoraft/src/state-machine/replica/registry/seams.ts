@@ -12,13 +12,14 @@ import type {
   Outcome,
   Proposal,
   SessionId,
+  SlotRange,
   SubscribeProposal,
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { Digest } from '../../fields/digest.js';
 import type { SlotLender } from '../../realm/sources.js';
 import type { Invocation } from '../execution/invocation.js';
-import type { Address, Backlog, Message, RangeMessage } from '../common/delivery.js';
+import type { Address, Backlog, Message, NewMessage, RangeMessage } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -147,6 +148,8 @@ export interface Ownership {
   forward(neighbour: string, message: Message): void;
   /** Sends a copy of a new range towards each other group that may hold some of its entities. */
   spread(message: RangeMessage): void;
+  /** Returns `Outcome.rangeSlots` for the messages of a command; `undefined` if no range among them leaves this group. */
+  findSpreadSlots(messages: readonly NewMessage[]): SlotRange | undefined;
   readonly backlogs?: UserBacklogs;
   /** Whether the machines that this class may send messages to are active in the other groups. */
   mayActivate(own: RegisteredMachine): boolean;
@@ -190,6 +193,7 @@ const OWNS_EVERYTHING: Ownership = {
   getOutgoing: () => ({ count: 0, bytes: 0 }),
   forward() {},
   spread() {},
+  findSpreadSlots: () => undefined,
   mayActivate: () => true,
   listAwaited: () => [],
   isAbandoned: () => false,

@@ -23,6 +23,7 @@ import {
   readGroupLimits,
   readMachineDefinition,
   readMany,
+  readSlots,
   readPrincipal,
   type Reply,
   type SessionId,
@@ -31,6 +32,7 @@ import {
   writeGroupLimits,
   writeMachineDefinition,
   writePrincipal,
+  writeSlots,
 } from '../../../protocol/index.js';
 import { readText, writeText } from '../../fields/format.js';
 import type { EndedSubscription, SubscriptionsSnapshot } from '../events/subscriptions.js';
@@ -95,7 +97,8 @@ function readSession(reader: ByteReader): Session {
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   switch (outcome.kind) {
     case 'value':
-      return void writer.u8(0).bytes(outcome.value);
+      if (!outcome.rangeSlots) return void writer.u8(0).bytes(outcome.value);
+      return void writeSlots(writer.u8(2).bytes(outcome.value), outcome.rangeSlots);
     case 'error':
       writeText(writer.u8(1).text(outcome.code), outcome.message);
       return void writer.bytes(outcome.data);
@@ -106,8 +109,9 @@ function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
 
 function readOutcome(reader: ByteReader): Outcome {
   const kind = reader.u8();
-  assertUncorrupted(kind <= 1, `unknown kind of outcome ${kind}`);
+  assertUncorrupted(kind <= 2, `unknown kind of outcome ${kind}`);
   if (kind === 0) return { kind: 'value', value: reader.bytes().slice() };
+  if (kind === 2) return { kind: 'value', value: reader.bytes().slice(), rangeSlots: readSlots(reader) };
   const code = readErrorCode(reader);
   return { kind: 'error', code, message: readText(reader, reader.u8()), data: reader.bytes().slice() };
 }
