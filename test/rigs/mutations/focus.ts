@@ -73,6 +73,9 @@ export const FOCUS = {
   verdicts: 'containment heavyShare=0.8 outageShare=0.5 nodes=3 clients=2 thinkMs=150',
   digests: 'divergence transfer snapshot nodes=3 clients=2 durationMs=4000',
   letters: 'dead-letters nodes=1',
+  lateLetters: 'late-messages nodes=1 durationMs=2000',
+  // Clients create entities while ranges are on their way to other parts.
+  arrivals: 'ranges splits maxSplits=1 firstSplitMs=0 clients=3 thinkMs=40 durationMs=3000',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',
   releases: 'upgrades history=2,3 upgradeAtMs=500 restartShare=0.4 nodes=3',

@@ -58,10 +58,18 @@ test.each(seeds(1))(
   (seed) =>
     expectNoViolation(
       seed,
-      'ranges rollbacks splits backups nodes=4 maxSplits=1 durationMs=3000',
+      'ranges late-messages rollbacks splits backups nodes=4 maxSplits=1 durationMs=3000',
       'transfer snapshot',
     ),
 );
+
+test('late messages are dropped or kept, and ranges skip newer entities', async () => {
+  const focus = 'late-messages ranges nodes=1 clients=2 thinkMs=80 durationMs=1500';
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const situations = ['late-messages.dropped', 'late-messages.kept', 'ranges.newcomer'];
+  expect(situations.filter((name) => !counts[name])).toEqual([]);
+});
 
 test('imports overwrite only on request, and awaited messages have run', async () => {
   const focus = 'imports messages messageWaitShare=0.2 nodes=1 clients=2 thinkMs=80 durationMs=2000';

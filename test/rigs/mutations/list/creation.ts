@@ -62,6 +62,7 @@ export const CREATION: readonly Mutation[] = [
   },
   {
     name: 'creation: a late message is dropped although its command does not allow that',
+    focus: 'lateLetters',
     test: TEST,
     file: `${MACHINE}/replica/messages/messages.ts`,
     find: " && this.#core.dispatcher.resolve('cmd', message).dropIfMissing",

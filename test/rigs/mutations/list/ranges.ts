@@ -11,6 +11,7 @@ export const RANGES: readonly Mutation[] = [
   },
   {
     name: 'ranges: a command returns before its range has arrived',
+    focus: 'arrivals',
     test: 'test/state-machine/ranges/arrival.slow.test.ts',
     file: 'packages/decoraft/src/client/commands/command-executor.ts',
     find: 'if (!rangeSlots) return',

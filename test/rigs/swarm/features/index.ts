@@ -17,6 +17,7 @@ import { history } from './history.js';
 import { idempotencyKeys } from './idempotency-keys.js';
 import { imports } from './imports.js';
 import { indexes } from './indexes.js';
+import { lateMessages } from './late-messages.js';
 import { libraries } from './libraries.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
@@ -75,6 +76,7 @@ export const FEATURES: readonly Feature[] = [
   divergence,
   damage,
   ranges,
+  lateMessages,
   // Its audit accepts no dead letters of other features, so it follows the audits that retry theirs.
   deadLetters,
   events,

@@ -20,13 +20,15 @@ function listTree(root: string): (readonly [key: string, parent: string])[] {
 
 /**
  * Clients build trees, stamp the children with `sendEach`, and delete some trees in a cascade. Each child has each stamp
- * of its root once, and no folder outlives its root. With rollbacks, the index changes back and forth meanwhile.
+ * of its root once, no folder outlives its root, and none has a stamp that has returned before its creation. With rollbacks, the index changes back and forth meanwhile.
  */
 export const ranges: Feature = {
   name: 'ranges',
   needs: ['entities'],
   create({ count, has, note, random: draw }) {
     const roots: string[] = [];
+    /** The folders that were placed directly after a stamp had returned, with that stamp. */
+    const newcomers = new Map<string, number>();
     let isPublished = false;
     function publish({ cluster }: Stage): void {
       if (!isPublished) cluster.build = { ...cluster.build, [MACHINE]: () => entities(ReversedFolder) };
@@ -64,6 +66,10 @@ export const ranges: Feature = {
             }
             await call(client, MACHINE, root).run('stampChildren', String(++lastStamp));
             note();
+            const newcomer = `${root}/after-${lastStamp}`;
+            newcomers.set(newcomer, lastStamp);
+            await call(client, MACHINE, newcomer).run('place', root, drawRanks());
+            count('newcomer', newcomer);
             if (random() < 0.2) await call(client, MACHINE, root).run('removeTree');
             else built = root;
           },
@@ -82,6 +88,10 @@ export const ranges: Feature = {
       async audit(client, stage) {
         retry(stage);
         const read = (key: string) => call(client, MACHINE, key).read<string[] | undefined>('read');
+        for (const [key, stamp] of newcomers) {
+          const earlier = (await read(key))?.filter((own) => Number(own) <= stamp) ?? [];
+          check(earlier.length === 0, 'ranges-skip-newer', `${key} has the earlier stamps ${earlier.join()}`);
+        }
         for (const root of roots) {
           const expected = await read(root);
           for (const [key, parent] of listTree(root)) {
