@@ -24,6 +24,10 @@ export const DRILLS = {
     `${TSX} test/rigs/drills/engines/main.ts kubernetes`,
   ],
   overload: ['five times the best rate of each kind of call', `${TSX} test/rigs/drills/overload.ts`],
+  public: [
+    'the starter, attacked by 20 accounts and 2,000 visitors',
+    `${NODE_TEST} test/rigs/drills/public/main.mjs`,
+  ],
   publish: ['a release of Decoraft to a local registry', `${NODE_TEST} test/rigs/publish/main.mjs`],
   site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
   transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],

@@ -77,6 +77,17 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   for (const page of [{ after: next }, { through: next }])
     expect(JSON.stringify(await listAsEve(page))).not.toContain('Secret');
 
+  // A visitor reads a list only while its owner shares it.
+  const readAsVisitor = async () => {
+    const visitor = await connect([`${url.replace('http', 'ws')}/db`]);
+    const query = { machine: 'teams', name: 'publicTasks', operation: stableHash('publicTasks') };
+    return visitor.query({ ...query, args: [blueId, { limit: 9 }] }).finally(() => visitor.close());
+  };
+  await expect(readAsVisitor()).rejects.toThrow('This list is private.');
+  await expect(callAsAda('teams', 'share', blueId, true)).rejects.toThrow('PermissionDenied');
+  await callAsEve('teams', 'share', blueId, true);
+  expect(await readAsVisitor()).toMatchObject({ items: [{ title: 'Own' }] });
+
   expect((await eve('organization/create', { name: 'x'.repeat(5_000), slug: 'x' })).status).toBe(413);
   expect((await eve('get-session', undefined, { 'user-agent': 'x'.repeat(9_000) })).status).toBe(431);
   expect((await eve('list-sessions')).status).toBe(404);
@@ -186,5 +197,10 @@ async function connectAs(url: string, user: Awaited<ReturnType<typeof signUp>>) 
   const cluster = await connect([`${url.replace('http', 'ws')}/db`], { token });
   onTestFinished(() => cluster.close());
   return (machine: string, name: string, ...args: unknown[]) =>
-    cluster[name === 'create' ? 'command' : 'query']({ machine, name, operation: stableHash(name), args });
+    cluster[['create', 'share'].includes(name) ? 'command' : 'query']({
+      machine,
+      name,
+      operation: stableHash(name),
+      args,
+    });
 }

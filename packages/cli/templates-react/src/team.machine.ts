@@ -1,9 +1,10 @@
 import { getUser, isMember, listMembers } from '@decoraft/better-auth';
-import { type AccessRule, type PageRequest, qry, ref, StateMachine } from 'decoraft';
+import { type AccessRule, cmd, type PageRequest, qry, ref, StateMachine } from 'decoraft';
 import { type Filter, matches } from './filter.js';
 import { Task } from './task.machine.js';
 
-const MEMBER_METHODS = ['tasks', 'members'];
+const MEMBER_METHODS = ['tasks', 'members', 'isShared'];
+const OWNER_METHODS = ['share'];
 
 export interface TaskRow {
   key: string;
@@ -15,7 +16,10 @@ export interface TaskRow {
 export class Team extends StateMachine {
   static readonly entities = 'teams';
   static override readonly access: AccessRule<Team> = (caller, teamId, _team, { method }) =>
-    MEMBER_METHODS.includes(method) && isMember(caller.id, teamId);
+    (MEMBER_METHODS.includes(method) && isMember(caller.id, teamId)) ||
+    (OWNER_METHODS.includes(method) && isMember(caller.id, teamId, 'owner'));
+
+  private isPublic = false;
 
   /** Returns one page of tasks, the newest first. */
   @qry tasks(filter: Filter, page: PageRequest): { items: TaskRow[]; next?: string } {
@@ -27,6 +31,20 @@ export class Team extends StateMachine {
       where: ({ value }) => matches(value, filter),
     });
     return { items: items.map(({ entity, value }) => ({ key: entity, ...value })), next };
+  }
+
+  /** `access` does not apply to a public query, which even visitors without a login may call. So it checks by itself. */
+  @qry({ public: true }) publicTasks(page: PageRequest): { items: TaskRow[]; next?: string } {
+    if (!this.isPublic) throw new Error('This list is private.');
+    return this.tasks('all', page);
+  }
+
+  @cmd share(isPublic: boolean): void {
+    this.isPublic = isPublic;
+  }
+
+  @qry isShared(): boolean {
+    return this.isPublic;
   }
 
   /** One page is enough: see `membershipLimit` in `server/auth.ts`. */

@@ -858,7 +858,15 @@ function createRequest(
   return { kind, target: machine, method: name, args, options };
 }
 
-function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupInfo): ClusterInfo {
+/** A visitor receives neither `applications` nor `waiting`. */
+function toClusterInfo({
+  applications = [],
+  id,
+  machines,
+  members,
+  waiting = [],
+  ...info
+}: GroupInfo): ClusterInfo {
   const { appliedIndex, commitIndex, lastIndex, leader, sessions, term } = info;
   const roles = members.map((member) => ({ ...member, role: getRole(member, leader) }));
   const versions = Object.fromEntries(machines.map(({ name, version }) => [name, version]));
@@ -872,9 +880,7 @@ function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupIn
     members: roles,
     sessions,
     releases: Object.fromEntries(machines.map(({ name, release }) => [name, release])),
-    applications: Object.fromEntries(
-      info.applications.map(({ application, release }) => [application, release]),
-    ),
+    applications: Object.fromEntries(applications.map(({ application, release }) => [application, release])),
     versions,
     waiting,
   };

@@ -9,6 +9,7 @@ import { User } from './user.mjs';
 
 const PASSWORD = 'correct horse battery';
 const TITLES = ['Book the room', 'Write the announcement', 'Order the cake', 'Rehearse the demo'];
+const RELEASE = `document.querySelector('meta[name=decoraft-release]').content`;
 const [ROOM, ANNOUNCEMENT, CAKE, DEMO] = TITLES;
 
 const guide = await createReader('docs/guide/getting-started.md', { ports: [2100, 3000] });
@@ -29,6 +30,19 @@ void test('one command runs the starter with its login, and a saved machine reac
   await ada.createTeam('Launch');
   await ada.submit({ title: ' ' });
   await ada.see('Enter a title first.');
+
+  // The development server prints the mail with the link.
+  const owner = await User.open(context, `${url}reset`);
+  await owner.submit({ email: 'ada@example.org' });
+  await owner.see('we have sent it a link');
+  await owner.page.send('Page.navigate', { url: 'about:blank' });
+  await owner.page.send('Page.navigate', { url: (await vite.waitFor(/http:\S+\/reset#\w+/))[0] });
+  await owner.submit({ password: 'another password' });
+  await owner.see('Welcome back');
+  await owner.saveScreenshot('login');
+  await ada.click('I have an account');
+  await ada.submit({ email: 'ada@example.org', password: 'another password' });
+  await ada.see('Log out');
 
   await guide.follow('Write a machine', 'Call it from the page');
   await vite.waitFor(/Restarting[^]*Console:/);
@@ -89,16 +103,40 @@ void test('two users share a team in the production build', async (context) => {
     await ada.seeTasks(DEMO, ANNOUNCEMENT, ROOM);
   });
 
+  await context.test('a visitor sees a public list change, and can call nothing else', async () => {
+    await ada.click('Make the tasks public');
+    const url = await ada.waitFor(`document.querySelector('.share a').href`);
+    const visitor = await User.open(context, url);
+    await visitor.see(DEMO);
+    await ada.submit({ title: CAKE });
+    await visitor.see(CAKE);
+    await visitor.saveScreenshot('public');
+    await ada.click(`Remove ${CAKE}`);
+
+    const cluster = await connect([`${getUrl(3001).replace('http', 'ws')}/db`]);
+    const teamId = url.split('/').at(-1);
+    const toCall = (machine, name, ...args) => ({ machine, name, operation: stableHash(name), args });
+    const refusal = { code: 'Unauthenticated' };
+    await assert.rejects(cluster.query(toCall('teams', 'members', teamId)), refusal);
+    await assert.rejects(cluster.command(toCall('tasks', 'create', `${teamId}/1`, 'Spam')), refusal);
+    await cluster.close();
+    await ada.click('Make private');
+    await visitor.see('This list is private.');
+    await visitor.page.close();
+  });
+
+  let servers;
+  const [start, status] = deploy.blocks('3. Grow to three');
+  const startServer = (at) =>
+    deploy.start(start.code.replace(/ID=a PORT=\d+/, `ID=${'abc'[at]} PORT=${deploy.port(3001 + at)}`));
+  const waitForVoters = () =>
+    until('three voters', async () => /failure of 1 more/.test((await deploy.attempt(status.code)).output));
+
   await context.test('the server grows to three, which survive the loss of the first', async () => {
     await single.kill();
-    const [start, status] = deploy.blocks('3. Grow to three');
-    const servers = ['a', 'b', 'c'].map((id, at) =>
-      deploy.start(start.code.replace(/ID=a PORT=\d+/, `ID=${id} PORT=${deploy.port(3001 + at)}`)),
-    );
+    servers = [0, 1, 2].map(startServer);
     for (const server of servers) await server.waitFor(/Page:/);
-    await until('three voters', async () =>
-      /failure of 1 more/.test((await deploy.attempt(status.code)).output),
-    );
+    await waitForVoters();
     const search = await grace.page.evaluate('location.search');
     await ada.page.send('Page.navigate', { url: getUrl(3002) });
     await grace.page.send('Page.navigate', { url: getUrl(3003) + search });
@@ -107,6 +145,55 @@ void test('two users share a team in the production build', async (context) => {
     await ada.click(`Remove ${ROOM}`);
     await grace.seeTasks(DEMO, ANNOUNCEMENT);
   });
+
+  await context.test(
+    'open and reloaded tabs work through a deployment, a rollback and the next deployment',
+    async () => {
+      const runOnCluster = (command) => deploy.run(status.code.trim().replace('status', command));
+      async function replaceServer(at) {
+        await servers[at].kill();
+        servers[at] = startServer(at);
+        await servers[at].waitFor(/Page:/);
+      }
+      /** Ada keeps her tab, and Grace reloads hers until it has this release. */
+      async function expectRelease(release) {
+        await until(`the page of release ${release}`, async () => {
+          await grace.reload();
+          return (await grace.waitFor(RELEASE)) === String(release);
+        });
+        await ada.submit({ title: `Release ${release}` });
+        await grace.click(`Remove Release ${release}`);
+        for (const user of [ada, grace]) await user.seeTasks(DEMO, ANNOUNCEMENT);
+        if (release > 1) await grace.see('2 open');
+      }
+
+      addCounter(deploy);
+      await deploy.follow('1. Release and build');
+      await replaceServer(0);
+      await waitForVoters();
+      await replaceServer(2);
+      // One node still has the old build, so Grace's server must not serve its own page yet.
+      await expectRelease(1);
+      await replaceServer(1);
+      await expectRelease(2);
+      await grace.saveScreenshot('deployed');
+
+      await ada.reload();
+      await ada.see('2 open');
+      await runOnCluster('rollback --force');
+      await ada.waitFor(`${RELEASE} === '1'`);
+      await expectRelease(1);
+      await ada.saveScreenshot('rolled-back');
+
+      deploy.save(
+        'src/task.machine.ts',
+        deploy.read('src/task.machine.ts').replace('a title first', 'a title'),
+      );
+      await deploy.follow('1. Release and build');
+      for (const at of [0, 1, 2]) await replaceServer(at).then(waitForVoters);
+      await expectRelease(3);
+    },
+  );
 
   await context.test('a removal ends the list at once', async () => {
     // The page hides the list by itself, so also follow it with a client that does not.
@@ -142,6 +229,19 @@ void test('two users share a team in the production build', async (context) => {
     await ada.see('Create your account');
   });
 });
+
+/** Adds an index, a query that reads it, and a part of the page that calls that query. */
+function addCounter(project) {
+  const insert = (path, before, text) =>
+    project.save(path, project.read(path).replace(before, `${text}\n$&`));
+  const index = 'byState() { return { key: [getTeamId(this.key), this.isDone] as const }; }';
+  insert('src/task.machine.ts', '  @cmd setDone', `@index({ countPrefix: 2 }) ${index}`);
+  const query = 'countOpen(): number { return ref.asSystem(Task).byState.count([this.key, false]); }';
+  insert('src/team.machine.ts', '  @cmd share', `@qry ${query}`);
+  insert('src/team.machine.ts', "'members'", "'countOpen',");
+  insert('src/page/members.tsx', '  const remove', 'const open = useLive(app.teams.get(teamId).countOpen);');
+  insert('src/page/members.tsx', '<h2>', '<p>{open.error?.plainMessage ?? open.value} open</p>');
+}
 
 /** Connects to the third node with a token of the user's page. */
 async function connectAs(context, { page }) {

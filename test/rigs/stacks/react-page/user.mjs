@@ -27,6 +27,11 @@ export class User {
     }
   }
 
+  async reload() {
+    await this.page.evaluate('window.isOld = true, location.reload()');
+    await this.waitFor('!window.isOld');
+  }
+
   see(text) {
     return this.waitFor(`document.body.innerText.includes(${JSON.stringify(text)})`);
   }

@@ -5,6 +5,7 @@ import { createAppClient } from '../generated/client.js';
 import { App } from './app.js';
 import { fetchToken, fetchUser } from './auth.js';
 import { Login } from './login.js';
+import { PublicTasks } from './public.js';
 import { Reset } from './reset.js';
 import { reloadAfterRollback } from './rollback.js';
 
@@ -12,10 +13,15 @@ const RETRY_MS = 2_000;
 const root = createRoot(document.querySelector('#root')!);
 
 async function openPage() {
-  if (location.pathname === '/reset') return <Reset />;
+  const address = `${location.origin.replace('http', 'ws')}/db`;
+  const [, route, teamId] = location.pathname.split('/');
+  if (route === 'reset') return <Reset />;
+  if (route === 'public' && teamId) {
+    const cluster = await connect([address], { token: fetchToken, allowVisitor: true });
+    return <PublicTasks app={createAppClient(cluster)} teamId={teamId} />;
+  }
   const user = await fetchUser();
   if (!user) return <Login />;
-  const address = `${location.origin.replace('http', 'ws')}/db`;
   const cluster = await connect([address], { token: fetchToken });
   // The login has ended or changed, perhaps in another tab.
   cluster.on('reset', () => location.reload());

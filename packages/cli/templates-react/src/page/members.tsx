@@ -1,4 +1,4 @@
-import { useLive } from '@decoraft/react';
+import { useCommand, useLive } from '@decoraft/react';
 import { useState } from 'react';
 import type { AppClient } from '../generated/client.js';
 import { AuthForm } from './auth-form.js';
@@ -39,7 +39,23 @@ export function Members({ app, teamId, canManage }: { app: AppClient; teamId: st
         ))}
       </ul>
       {canManage && <Invite teamId={teamId} />}
+      {canManage && <Share app={app} teamId={teamId} />}
     </aside>
+  );
+}
+
+function Share({ app, teamId }: { app: AppClient; teamId: string }) {
+  const team = app.teams.get(teamId);
+  const { value: isShared } = useLive(team.isShared);
+  const share = useCommand(team.share);
+  return (
+    <p className="share">
+      <button onClick={() => share.run(!isShared)}>
+        {isShared ? 'Make private' : 'Make the tasks public'}
+      </button>
+      {isShared && <a href={`/public/${teamId}`}>Public page</a>}
+      {share.error && <span role="alert">{share.error.plainMessage}</span>}
+    </p>
   );
 }
 

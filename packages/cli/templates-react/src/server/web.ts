@@ -12,6 +12,14 @@ import type { Auth } from './auth.js';
 /** The output of `vite build`. In development, Vite serves the page instead. */
 const PAGE_FOLDER = fileURLToPath(new URL('../public', import.meta.url));
 
+/** Only these proxies may report the address of a caller, by which the login and the node limit visitors. */
+export const TRUSTED_PROXIES = (
+  process.env['TRUSTED_PROXIES'] ?? '127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7'
+)
+  .split(',')
+  .map((proxy) => proxy.trim())
+  .filter((proxy) => proxy !== '');
+
 /** The routes of Better Auth that need no login, or check a password. All routes that no list names are closed. */
 const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
 
@@ -43,7 +51,7 @@ interface Options {
 export async function startWebServer(options: Options): Promise<void> {
   const { cluster, nodeAddress } = options;
   const app = express();
-  app.set('trust proxy', process.env['TRUSTED_PROXIES'] ?? 'loopback, uniquelocal');
+  app.set('trust proxy', TRUSTED_PROXIES);
   app.use('/api', createApi(options));
   app.use(await servePage(cluster, 'pages', PAGE_FOLDER));
   app.use(handleError);
@@ -52,6 +60,9 @@ export async function startWebServer(options: Options): Promise<void> {
   const server = createServer({ keepAliveTimeout: 620_000, maxHeaderSize: 8_192 }, app);
   // The node checks the origin and the token of each WebSocket. Without TLS, it only accepts them from 127.0.0.1.
   server.on('upgrade', (request, socket, head) => {
+    // This server is a proxy too, so it adds its caller to the list.
+    const addresses = [request.headers['x-forwarded-for'], request.socket.remoteAddress];
+    request.headers['x-forwarded-for'] = addresses.filter(Boolean).join(', ');
     // With its own path, a malformed upgrade could read the node's other routes, such as /metrics.
     const proxy = { localAddress: '127.0.0.1', ignorePath: true };
     proxyUpgrade(`ws://${nodeAddress}`, request, socket, head, proxy).catch(() => socket.destroy());
