@@ -380,12 +380,12 @@ export function checkScheduledValues(machine: NamedMachine): readonly Finding[] 
 function checkDelay({ delay }: ScheduleModel): readonly ScheduleProblem[] {
   if (!delay) return [];
   const { value } = delay;
-  if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return [];
+  if (typeof value === 'number' && Number.isFinite(value)) return [];
   return [
     {
       code: 'schedule-delay',
       message: `schedules with a delay of ${String(value)}`,
-      remedy: 'The delay must be a finite number of milliseconds, 0 or more.',
+      remedy: 'The delay must be a finite number of milliseconds.',
     },
   ];
 }

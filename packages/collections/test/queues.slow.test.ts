@@ -67,6 +67,16 @@ describe('a queue', () => {
     expect(log.query('count', 'q')).toEqual({ ready: 0, delayed: 0, delivered: 0, receivers: 0 });
   });
 
+  it('delivers an item at once if its delay is negative, but refuses one that is not finite', () => {
+    const ann = arrive();
+    enqueue(ann, 'a', { delayMs: -1 });
+    run(ann, 'put', 'b', { delayMs: -1 });
+    run(ann, 'reject', one(receive(ann)).receipt, -1);
+    expect(log.query('count', 'q')).toMatchObject({ ready: 2, delayed: 0 });
+    for (const delayMs of [Infinity, -Infinity, Number.NaN])
+      expect(() => enqueue(ann, 'c', { delayMs })).toThrow('InvalidArgument');
+  });
+
   it('redelivers an item after its visibility timeout, and rejects every use of the old receipt', () => {
     const [ann, bob] = [arrive(), arrive()];
     enqueue(ann, 'a');

@@ -5,7 +5,7 @@ import * as external1 from 'decoraft/client';
 import * as external2 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release2_6b81c7e31499 } from '../releases/0002-6b81c7e31499.release.js';
-import { read as release6_4d9dc7db5428 } from '../releases/0006-4d9dc7db5428.release.js';
+import { read as release7_e50a81009da4 } from '../releases/0007-e50a81009da4.release.js';
 import { read as part_6f105b027cad } from '../releases/parts/activity-ts.6f105b027cad.release.js';
 import { read as part_aa2b9d7088c0 } from '../releases/parts/activity-ts.aa2b9d7088c0.release.js';
 import { read as part_a199c6684761 } from '../releases/parts/barriers-class.a199c6684761.release.js';
@@ -53,13 +53,14 @@ import { read as part_dc88688de364 } from '../releases/parts/queue-index-ts.dc88
 import { read as part_bda4fdb8dfd3 } from '../releases/parts/queue-items-ts.bda4fdb8dfd3.release.js';
 import { read as part_e9a275ee6fab } from '../releases/parts/queue-items-ts.e9a275ee6fab.release.js';
 import { read as part_98396a20f9db } from '../releases/parts/queue-state-ts.98396a20f9db.release.js';
-import { read as part_40580ad5a2db } from '../releases/parts/queue-transitions-ts.40580ad5a2db.release.js';
+import { read as part_12aa62eff817 } from '../releases/parts/queue-transitions-ts.12aa62eff817.release.js';
 import { read as part_6b0df9142133 } from '../releases/parts/queue-transitions-ts.6b0df9142133.release.js';
 import { read as part_07a05ae08c92 } from '../releases/parts/queues-class.07a05ae08c92.release.js';
+import { read as part_dad8edf0c7f0 } from '../releases/parts/queues-class.dad8edf0c7f0.release.js';
 import { read as part_3a90920450e3 } from '../releases/parts/queues-dashboard-ts.3a90920450e3.release.js';
 import { read as part_9175c6509030 } from '../releases/parts/queues-dashboard-ts.9175c6509030.release.js';
-import { read as part_5a83b07204ff } from '../releases/parts/queues-machine-ts.5a83b07204ff.release.js';
 import { read as part_810fb5021f52 } from '../releases/parts/queues-machine-ts.810fb5021f52.release.js';
+import { read as part_d3ac409e44ad } from '../releases/parts/queues-machine-ts.d3ac409e44ad.release.js';
 import { read as part_ea9b3bc17aaa } from '../releases/parts/rate-limits-class.ea9b3bc17aaa.release.js';
 import { read as part_200c65a122e8 } from '../releases/parts/rate-limits-machine-ts.200c65a122e8.release.js';
 import { read as part_b3efae3289fc } from '../releases/parts/rate-limits-machine-ts.b3efae3289fc.release.js';
@@ -90,8 +91,8 @@ import { read as part_9670eda00d40 } from '../releases/parts/wait-line-ts.9670ed
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
-  id: '4d9dc7db5428',
-  number: 6,
+  id: 'e50a81009da4',
+  number: 7,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,
@@ -99,7 +100,7 @@ export const application: Application = new Application({
   },
   manifests: [
     release2_6b81c7e31499,
-    release6_4d9dc7db5428,
+    release7_e50a81009da4,
   ],
   parts: {
     'a199c6684761': part_a199c6684761,
@@ -150,6 +151,7 @@ export const application: Application = new Application({
     'c7bc81b71f81': part_c7bc81b71f81,
     'b940e500c99e': part_b940e500c99e,
     'fbbd63ee23e9': part_fbbd63ee23e9,
+    'dad8edf0c7f0': part_dad8edf0c7f0,
     'eccd1899703b': part_eccd1899703b,
     'fe718909c63d': part_fe718909c63d,
     'f426a79cd6a4': part_f426a79cd6a4,
@@ -171,9 +173,9 @@ export const application: Application = new Application({
     'bd14b740adee': part_bd14b740adee,
     'aa2b9d7088c0': part_aa2b9d7088c0,
     'ae124ae245b1': part_ae124ae245b1,
-    '40580ad5a2db': part_40580ad5a2db,
+    '12aa62eff817': part_12aa62eff817,
     '3a90920450e3': part_3a90920450e3,
-    '5a83b07204ff': part_5a83b07204ff,
+    'd3ac409e44ad': part_d3ac409e44ad,
     'c0ef405d44df': part_c0ef405d44df,
     '200c65a122e8': part_200c65a122e8,
     'f54e1dc029bf': part_f54e1dc029bf,

@@ -54,7 +54,7 @@ export interface ItemOptions {
 
 /** Options of `Queues.put`. */
 export interface PutOptions extends ItemOptions {
-  /** Delay before the item becomes visible, in milliseconds; 0 by default. */
+  /** Delay before the item becomes visible, in milliseconds; 0 by default. A negative one counts as 0. */
   readonly delayMs?: number;
 }
 

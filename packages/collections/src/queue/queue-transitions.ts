@@ -1,5 +1,4 @@
 import { cmd, DecoraftError, event, StateMachine, sub, type TimerId } from 'decoraft';
-import { checkDuration } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
 import { truncateReason } from '../support/data.js';
@@ -164,7 +163,8 @@ export abstract class QueueTransitions extends StateMachine {
     { body, deduplicationId, delayMs, options }: EnqueueRequest,
   ): number {
     const id = this.lastItem + 1;
-    if (delayMs !== 0) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
+    const waitMs = toWaitMs(delayMs);
+    if (waitMs > 0) queue.delayed.set(id, this.addTask(waitMs, { kind: 'endDelay', queue: name, id }));
     this.lastItem = id;
     this.countItem(name, 'enqueued');
     this.addItem(name, queue, {
@@ -178,7 +178,7 @@ export abstract class QueueTransitions extends StateMachine {
       }),
     });
     this.save(name, queue);
-    if (delayMs === 0) this.makeReady(name, queue, id);
+    if (waitMs === 0) this.makeReady(name, queue, id);
     return id;
   }
 
@@ -342,10 +342,9 @@ export abstract class QueueTransitions extends StateMachine {
     }
   }
 
-  /** Call it before any change: it throws for an invalid delay, and if the reserve of timers is used up. */
+  /** Call it before any change: it throws if the reserve of timers is used up. */
   protected addTask(delayMs: number, task: Task): TaskId {
     const { time } = this.context;
-    checkDuration('delayMs', delayMs);
     const dueMs = Math.min(Math.ceil(time + delayMs), Number.MAX_SAFE_INTEGER);
     if (dueMs < (this.taskTimer?.dueMs ?? Infinity)) this.setTaskTimer(dueMs);
     const id = ++this.lastTask;
@@ -401,4 +400,14 @@ function toDelivered(
     receipt,
     ...(options?.keepResult && { keepResult: true }),
   };
+}
+
+/**
+ * Returns how long an item must wait: a time that has passed is due at once.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `delayMs` is finite.
+ */
+export function toWaitMs(delayMs: number): number {
+  if (Number.isFinite(delayMs)) return Math.max(0, delayMs);
+  throw new DecoraftError('InvalidArgument', `delayMs must be a finite number, got ${delayMs}`);
 }

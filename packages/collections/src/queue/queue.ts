@@ -85,7 +85,7 @@ export interface Delivery<Item> {
 }
 
 export interface RejectOptions {
-  /** Delay before the item is delivered again, in milliseconds; 0 by default. */
+  /** Delay before the item is delivered again, in milliseconds; 0 by default. A negative one counts as 0. */
   readonly delayMs?: number;
   /** Shown by `Queue.failed` if this was the last attempt. */
   readonly reason?: string;
@@ -142,7 +142,7 @@ export interface ConsumeOptions extends JobOptions {
 }
 
 export interface EnqueueOptions extends ItemOptions {
-  /** Delay before the item becomes visible, in milliseconds; 0 by default. */
+  /** Delay before the item becomes visible, in milliseconds; 0 by default. A negative one counts as 0. */
   readonly delayMs?: number;
   /**
    * An item is not enqueued while an earlier one with this ID has not completed, failed for good or been removed.

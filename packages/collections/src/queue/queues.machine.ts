@@ -42,7 +42,7 @@ import {
   releaseDeduplicationId,
   rememberDeduplicationId,
 } from './queue-state.js';
-import { QueueTransitions } from './queue-transitions.js';
+import { QueueTransitions, toWaitMs } from './queue-transitions.js';
 import { queuesDashboard } from './queues-dashboard.js';
 
 /** Maximum number of receivers that wait for the items of one queue. */
@@ -315,11 +315,11 @@ export class Queues extends QueueTransitions {
    * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    */
   @cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void {
-    checkDuration('delayMs', delayMs);
+    const waitMs = toWaitMs(delayMs);
     const queue = this.findOrCreateQueue(name);
     const { item: id } = getDelivery(queue, receipt);
-    const isDelayed = delayMs !== 0 && !isDead(name, queue, id);
-    if (isDelayed) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
+    const isDelayed = waitMs > 0 && !isDead(name, queue, id);
+    if (isDelayed) queue.delayed.set(id, this.addTask(waitMs, { kind: 'endDelay', queue: name, id }));
     const item = this.endDelivery(queue, receipt);
     if (!isDelayed) return this.redeliver(name, queue, item, reason ?? 'rejected');
     this.recordError(queue, id, reason ?? 'rejected');

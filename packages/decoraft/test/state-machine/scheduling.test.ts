@@ -27,6 +27,13 @@ describe('a timer', () => {
     expect(log.names()).toEqual(['a']);
   });
 
+  it('whose time has passed is due at once', () => {
+    log.command('setAny', -Number.MAX_VALUE, 'ring', ['long ago']);
+    expect(log.replicas[0].nextDueMs).toBe(1_000);
+    log.pass(1_000);
+    expect(log.names()).toEqual(['long ago']);
+  });
+
   it('fires before the entry runs: a command never sees expired items', () => {
     log.command('setFor', 100, 'timer');
     log.at(1_500).command('ring', 'command');
@@ -120,9 +127,8 @@ describe('cancel', () => {
 
 describe('schedule rejects, and the command fails with it,', () => {
   it.each<[string, unknown, unknown, readonly unknown[], string]>([
-    ['a negative delay', -1, 'ring', ['a'], 'delayMs must be a finite number of at least 0, got -1'],
-    ['null as delay', null, 'ring', ['a'], 'delayMs must be a finite number of at least 0, got null'],
-    ['a string as delay', '5', 'ring', ['a'], 'delayMs must be a finite number of at least 0, got 5'],
+    ['null as delay', null, 'ring', ['a'], 'delayMs must be a finite number, got null'],
+    ['a string as delay', '5', 'ring', ['a'], 'delayMs must be a finite number, got 5'],
     ['an unknown method', 5, 'sing', ['a'], 'machine alarm has no @cmd sing'],
     ['a query', 5, 'heard', [], 'machine alarm has no @cmd heard'],
     ['an event', 5, 'onRung', ['a'], 'machine alarm has no @cmd onRung'],

@@ -433,7 +433,7 @@ export abstract class StateMachine {
    * A timer runs the code that is active when it fires. The generator refuses a later release in which the
    * method does not accept these arguments.
    *
-   * @param delayMs A finite number, at least 0. The timer is due at `context.time + delayMs`.
+   * @param delayMs A finite number. The timer is due at `context.time + delayMs`, or at once if that has passed.
    * @param method The name of a public `@cmd` method of this class, usually an `internal` one.
    * @param args Its arguments, copied immediately.
    * @returns The timer's ID: store it in a field to {@link cancel} the timer.

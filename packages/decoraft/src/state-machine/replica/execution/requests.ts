@@ -122,10 +122,10 @@ export class Requests implements TimerScheduler, Requester {
   schedule(nowMs: number, request: RequestedTimer): TimerId {
     const { delayMs, isReserved = false, to } = request;
     const { obstacles } = this.#command;
-    if (!Number.isFinite(delayMs) || delayMs < 0) {
+    if (!Number.isFinite(delayMs)) {
       throw new DecoraftError(
         'InvalidArgument',
-        `schedule: delayMs must be a finite number of at least 0, got ${String(delayMs)}`,
+        `schedule: delayMs must be a finite number, got ${String(delayMs)}`,
       );
     }
     if (to) {
@@ -141,7 +141,9 @@ export class Requests implements TimerScheduler, Requester {
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
     obstacles.noteShortage(this.#own.findShortage(uncommitted, claimant.cause, isReserved ? id : undefined));
     if (principal?.quotas) this.#chargeTimer(claimant, principal, weighCall(call));
-    this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
+    // A time that has passed counts as now. Otherwise a caller could put its timers before all that are overdue.
+    const dueMs = nowMs + Math.max(0, delayMs);
+    this.#added.push({ ...call, dueMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
   }
 
