@@ -77,6 +77,11 @@ it('edits a single machine, with types that JSON lacks', async () => {
   await cluster.until('the query has followed', () => total.getSnapshot().value === 0);
 });
 
+it('offers no edit of an empty field that takes a text only as a secret', async () => {
+  await cluster.during(CustomerClient.entities(client, 'users').get(STAYS).addCard('debit', new Secret('1')));
+  expect(() => read(`users/${STAYS}/password`)).toThrow('a secret cannot be edited');
+});
+
 it.each([
   ['bar/items/tea/cents', '2', '5', 'has changed to 3'],
   ['bar/items/tea/cents', '3', '"5"', 'a number'],

@@ -100,17 +100,23 @@ function tryParseJson(text: string): readonly unknown[] {
  * Restores the types that JSON lacks, in a time that is proportional to the size of the value. Returns an
  * invalid value too.
  *
+ * @param createsSecrets If false, a string stays a string, even if its type allows a secret.
  * @throws DecoraftError `InvalidArgument` if the value is nested too deeply or has a mask for a secret, and
  *   like `countKey`.
  */
-export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unknown {
+export function fromJson(
+  json: unknown,
+  schema: Schema,
+  types: NamedTypes,
+  { createsSecrets = true } = {},
+): unknown {
   if (typeof json === schema.kind && typeof json !== 'object') return json;
   if (isDeeperThan(MAX_ARGUMENT_DEPTH, json))
     throw new DecoraftError(
       'InvalidArgument',
       `a value is more than ${MAX_ARGUMENT_DEPTH} levels deep; flatten it`,
     );
-  return new JsonReader(types).readWhole(json, schema);
+  return new JsonReader(types, { createsSecrets }).readWhole(json, schema);
 }
 
 const FROM_ARRAY: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['array', 'set', 'tuple', 'map']);
@@ -123,6 +129,7 @@ interface Reading {
 
 class JsonReader {
   readonly #types: NamedTypes;
+  readonly #createsSecrets: boolean;
   readonly #matcher: SchemaMatcher;
   readonly #options = new Memo<readonly ConcreteSchema[]>();
   /** A value of such a type may match although its strings have yet to become secrets. */
@@ -134,8 +141,9 @@ class JsonReader {
   /** Counts the parts that fit no option. A collection is only read up to the first. */
   #failures = 0;
 
-  constructor(types: NamedTypes) {
+  constructor(types: NamedTypes, { createsSecrets = true } = {}) {
     this.#types = types;
+    this.#createsSecrets = createsSecrets;
     this.#matcher = new SchemaMatcher(types);
   }
 
@@ -152,7 +160,7 @@ class JsonReader {
     const schema = resolveSchema(given, this.#types);
     const all = this.#options.get(schema, undefined, () => getUnionOptions(schema, this.#types));
     // Also for `string | Secret`: a caller who sends JSON has no other way to mark the text.
-    if (typeof json === 'string' && all.some(({ kind }) => kind === 'secret')) {
+    if (this.#createsSecrets && typeof json === 'string' && all.some(({ kind }) => kind === 'secret')) {
       const isLiteral = all.some((option) => option.kind === 'literal' && option.value === json);
       return isLiteral ? json : toSecret(json);
     }

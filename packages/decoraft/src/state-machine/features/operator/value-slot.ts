@@ -2,7 +2,6 @@ import { DecoraftError, findSecrets, type OrderedKey } from '../../../base/index
 import {
   canonicalKey,
   checkValue,
-  declaresSecret,
   describeSchema,
   findFieldType,
   findTableSchema,
@@ -140,7 +139,7 @@ export class ValueSlot {
       throw this.#refuse('the value is too large to check; edit one of its parts, or call a command');
     // An edit is JSON in the log. It would replace a secret by its mask, or show the new text to all
     // operators.
-    if (declaresSecret([this.#place.schema], this.#types) || findSecrets(value).length > 0)
+    if (findSecrets(value).length > 0 || this.#takesTextOnlyAsSecret())
       throw this.#refuse(
         'a secret cannot be edited; edit the values next to it one by one, or call a command',
       );
@@ -150,6 +149,13 @@ export class ValueSlot {
       throw this.#refuse('JSON would change some parts of the value; edit one part at a time');
   }
 
+  /** True for a type such as `Secret | undefined`: even while it is empty, it must not invite a text. */
+  #takesTextOnlyAsSecret(): boolean {
+    const kinds = getUnionOptions(this.#place.schema, this.#types).map(({ kind }) => kind);
+    return kinds.includes('secret') && !kinds.includes('string');
+  }
+
+  /** JSON has the same form for a string, a date and a secret. A date stays a date, and no text becomes a secret. */
   #parse(json: string): unknown {
     let parsed: unknown;
     try {
@@ -157,7 +163,11 @@ export class ValueSlot {
     } catch {
       throw this.#refuse(`${json.slice(0, 40)} is not JSON; put a string in double quotes`);
     }
-    return fromJson(parsed, this.#place.schema, this.#types);
+    if (readPlace(this.#place) instanceof Date) {
+      const date = fromJson(parsed, { kind: 'date' }, this.#types);
+      if (date instanceof Date) return date;
+    }
+    return fromJson(parsed, this.#place.schema, this.#types, { createsSecrets: false });
   }
 
   #refuse(problem: string): DecoraftError {
