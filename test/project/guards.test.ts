@@ -1,5 +1,5 @@
 /** The statements that `decoraft release` adds, in a bundle that runs without a node. */
-import { callGuard, MAX_CALL_DEPTH, UNLIMITED_DEPTH } from 'decoraft/internal/base';
+import { callGuard, isMarkedForeign, MAX_CALL_DEPTH, UNLIMITED_DEPTH } from 'decoraft/internal/base';
 import { toSourceStack } from 'decoraft/internal/state-machine';
 import { once } from 'node:events';
 import { compileFunction } from 'node:vm';
@@ -144,4 +144,19 @@ it('maps each frame to its source, also where the bundler has joined lines', () 
   }
   expect(stack).toMatch(/a ü\.js:4\)? \[release 1]\n.*\n.*at main \(main\.js:4\) \[release 1]/);
   expect(toSourceStack('at decoraft-release-1-0:3:4')).toBe('at decoraft-release-1-0:3:4');
+});
+
+it('marks the errors of a library as foreign, but not those that it passes on', () => {
+  const library = `export function attempt(callback) {
+  if (!callback) throw new Error('of the library');
+  try { callback(); } catch (error) { throw error; }
+}`;
+  const body = `const { attempt } = require('attempts');
+const catchError = (callback) => { try { attempt(callback); } catch (error) { return error; } };
+return [catchError(), catchError(() => { throw new Error('of the application'); })];`;
+  const errors = release(body, { 'node_modules/attempts/index.js': library })() as Error[];
+  expect(errors.map((error) => [error.message, isMarkedForeign(error)])).toEqual([
+    ['of the library', true],
+    ['of the application', false],
+  ]);
 });

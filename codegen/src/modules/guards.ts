@@ -88,7 +88,7 @@ export function planGuards(
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))
       throw new Error(`the name ${node.text} is reserved for releases`);
     if (leaves.has(node)) return ts.forEachChild(node, visit);
-    const guard = findGuard(node);
+    const guard = findGuard(node) ?? guardThrow(node, isOwn);
     const isDeliberate = createsEngineError(node) && isOwn(node);
     if (isDeliberate) insertions.push(insert(node.getStart(), '$$guard.markDeliberate('));
     if (guard) insertions.push(...guard.before);
@@ -114,6 +114,14 @@ function createsEngineError(node: ts.Node): boolean {
   return (
     (ts.isNewExpression(node) || ts.isCallExpression(node)) && ENGINE_ERROR.test(node.expression.getText())
   );
+}
+
+/** End users must not read the error of a library. But a library may pass on the error of the user's callback. */
+function guardThrow(node: ts.Node, isOwn: (node: ts.Node) => boolean): Guard | undefined {
+  if (!ts.isThrowStatement(node) || isOwn(node)) return undefined;
+  const caught = ts.findAncestor(node, ts.isCatchClause)?.variableDeclaration?.name;
+  const isRethrow = caught?.getText() === node.expression.getText();
+  return isRethrow ? undefined : wrap(node.expression, '$$guard.markForeign((', '))');
 }
 
 function findGuard(node: ts.Node): Guard | undefined {

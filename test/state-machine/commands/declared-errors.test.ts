@@ -98,7 +98,9 @@ describe('an error of a service', () => {
       code: 'Taken',
       message: 'taken by ada',
       data: { by: 'ada', since: new Date(5) },
+      isFromApplication: true,
     });
+    expect(error.plainMessage).toBe('taken by ada');
     expect(isBoxOfficeError(await thrownBy(office.buy()), 'buy')).toBe(true);
     const offers = office.offers()[Symbol.asyncIterator]();
     expect((await offers.next()).value).toBe(7);

@@ -137,7 +137,7 @@ describe('a value that one stage accepts', () => {
       for (const received of [[result], box.onValue(value), boxes.get('other').list(), box.list()])
         expect(received).toEqual([{ value }]);
       expect(() => box.fail(value)).toThrow(
-        expect.objectContaining({ data: { message: 'no', data: value } }),
+        expect.objectContaining({ data: { message: 'no', data: value, isFromApplication: true } }),
       );
       JSON.parse(toJson(result));
       expect(canonicalKey(parseCanonicalKey(canonicalKey(result)))).toBe(canonicalKey(result));

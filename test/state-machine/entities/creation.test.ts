@@ -133,7 +133,8 @@ describe('a class with commands that create', () => {
     ])
       await expect(cluster.during<unknown>(call())).rejects.toMatchObject({
         code: 'NotFound',
-        plainMessage: expect.stringMatching(/^binders\["a"] does not exist/),
+        message: expect.stringMatching(/^NotFound: binders\["a"] does not exist/),
+        plainMessage: 'this item does not exist',
         data: { missingEntity: { machine: 'binders', key: 'a' } },
       });
     const live = binder.live.read();

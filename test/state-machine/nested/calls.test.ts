@@ -26,7 +26,11 @@ describe('a command that calls other entities', () => {
   it('changes none of them if the receiver throws, and passes its error on', () => {
     const { getBalances, purses } = openOffice();
     purses.get('bob').book(990);
-    const error = failure('CommandRejected', { code: 'Full', message: 'the purse is full' });
+    const error = failure('CommandRejected', {
+      code: 'Full',
+      message: 'the purse is full',
+      isFromApplication: true,
+    });
     expect(() => purses.get('ada').pay('bob', 30)).toThrow(error);
     expect(getBalances('ada', 'bob')).toEqual([100, 990]);
     expect([purses.get('ada').booking(1), purses.get('bob').booking(1)]).toEqual([undefined, undefined]);

@@ -36,6 +36,8 @@ export interface CallGuard {
   track(generator: Generator): Generator;
   /** A release passes each `new TypeError(…)` and the like of the user's own code through this function. */
   markDeliberate(error: unknown): unknown;
+  /** A release passes each value that a library throws through this function, unless the library only rethrows it. */
+  markForeign<Thrown>(thrown: Thrown): Thrown;
   /** Set while the code of a workflow runs. The node resets it after each call. */
   onGenerator: ((generator: Generator) => void) | undefined;
 }
@@ -51,6 +53,11 @@ const deliberateErrors = /* @__PURE__ */ new WeakSet<Error>();
 /** Whether the user's own code has created an error of a class that the engine also throws. */
 export const isMarkedDeliberate = (error: Error): boolean => deliberateErrors.has(error);
 
+const foreignErrors = /* @__PURE__ */ new WeakSet<Error>();
+
+/** Whether a library or Decoraft itself has thrown an error, which may look like one of the user's own code. */
+export const isMarkedForeign = (error: Error): boolean => foreignErrors.has(error);
+
 export const callGuard: CallGuard = {
   depth: 0,
   maxDepth: UNLIMITED_DEPTH,
@@ -64,6 +71,10 @@ export const callGuard: CallGuard = {
   markDeliberate(error) {
     if (error instanceof Error) deliberateErrors.add(error);
     return error;
+  },
+  markForeign(thrown) {
+    if (thrown instanceof Error) foreignErrors.add(thrown);
+    return thrown;
   },
   stop() {
     const isTooDeep = callGuard.depth > callGuard.maxDepth;

@@ -59,8 +59,18 @@ const PLAIN_MESSAGES: Record<NextStep, string> = {
   'call an operator': TRY_LATER,
 };
 
-/** A message has the form `problem; advice`, and the advice is for developers or operators. */
-const withoutAdvice = (message: string): string => message.split('; ')[0]!;
+const ENGINE_ERRORS: readonly unknown[] = [TypeError, RangeError, ReferenceError, SyntaxError, URIError];
+
+/** Whether an error has one of the classes that JavaScript itself throws. */
+export const isEngineError = (thrown: unknown): thrown is Error =>
+  ENGINE_ERRORS.includes(Object(thrown).constructor);
+
+/** Whether an error has a class or a code that JavaScript, Node.js or a browser uses. */
+export function isPlatformError(thrown: unknown): boolean {
+  const { code, constructor, syscall } = Object(thrown);
+  const isFromNode = String(code).startsWith('ERR_') || syscall !== undefined;
+  return isEngineError(thrown) || isFromNode || constructor?.name === 'DOMException';
+}
 
 export interface DecoraftErrorOptions {
   /** The underlying error. Never sent over the network. */
@@ -111,30 +121,20 @@ export class DecoraftError extends Error {
   }
 
   /**
-   * A text to show to end users, without advice for developers or operators. For `CommandRejected`, it is the message
-   * that the machine or service has thrown: `the title is empty`. For `InvalidArgument`, `NotFound` and
-   * `AlreadyExists`, it is the problem that `message` names. For a quota and for other codes, it is a fixed sentence.
+   * A text to show to end users. If the application has thrown an error of its own on purpose, it is the whole message
+   * of that error: `the title is empty`. If a schema has refused an argument, it is the message of the first issue. For
+   * all other failures, such as a bug or a limit, it is a fixed sentence.
    */
   get plainMessage(): string {
-    const { cause, code } = this;
-    const message = getErrorMessageWithoutCode(this);
-    if (code === 'CommandRejected') {
-      const thrown = getDetail(this, 'message');
-      if (typeof thrown !== 'string') return withoutAdvice(message);
-      // The method may have passed on a DecoraftError, whose message starts with its code.
-      const thrownCode = String(getDetail(this, 'code'));
-      if (!thrown.startsWith(`${thrownCode}: `)) return thrown;
-      const text = thrown.slice(`${thrownCode}: `.length);
-      return isErrorCode(thrownCode) ? withoutAdvice(text) : text;
-    }
+    const { code } = this;
+    const ownMessage = findApplicationMessage(this);
+    if (ownMessage) return ownMessage;
     if (getDetail(this, 'quota')) {
       if (code === 'InvalidArgument') return 'the request is too large';
       return this.retryAfterMs ? 'too many requests; try again later' : 'your account has reached a limit';
     }
-    if (code === 'AlreadyExists' && getDetail(this, 'indexName')) return message.replace(/^.*: /, '');
-    // The application has written the messages of its schemas, and of the errors that it passes to `from`.
-    if (this.issues || (code === 'Internal' && message === getErrorMessage(cause))) return message;
-    if (hasCode(this, 'InvalidArgument', 'NotFound', 'AlreadyExists')) return withoutAdvice(message);
+    if (getDetail(this, 'indexName')) return 'this value is already taken; choose another one';
+    if (getDetail(this, 'missingEntity')) return 'this item does not exist';
     // A method that has failed with a bug may have had its effect, so its user must not simply try again.
     if (code === 'Internal' && this.mayHaveHappened) return PLAIN_MESSAGES['may have happened'];
     return code === 'PermissionDenied' ? 'you are not allowed to do this' : PLAIN_MESSAGES[this.nextStep];
@@ -179,6 +179,19 @@ export function getDetail(thrown: unknown, name: string): unknown {
   return thrown instanceof DecoraftError ? Object(thrown.data)[name] : undefined;
 }
 
+/**
+ * Returns the text that the application has written for an error, if there is one. Only the code that catches an error
+ * of the application can tell where it comes from. That code sets `data.isFromApplication` next to `data.message`.
+ */
+function findApplicationMessage(error: DecoraftError): string | undefined {
+  if (getDetail(error, 'isFromApplication') === true) return String(getDetail(error, 'message'));
+  // A page may pass an error of its own to `DecoraftError.from`. The network drops every cause.
+  const { cause, code } = error;
+  const isConverted = code === 'Internal' && getErrorMessageWithoutCode(error) === getErrorMessage(cause);
+  const isOwn = cause instanceof Error && !(cause instanceof DecoraftError) && !isPlatformError(cause);
+  return isConverted && isOwn ? cause.message : undefined;
+}
+
 /** Copies an error, with `prefix` before its message or with another `mayHaveHappened`. */
 export function amendError(
   error: DecoraftError,
@@ -213,7 +226,9 @@ export function withoutRetryAdvice(error: DecoraftError, what: string): Decoraft
     getDetail(error, 'reset') !== undefined ||
     getDetail(error, 'isTokenRefused') !== undefined;
   if (!advisesRetry) return error;
-  const message = `${what} may have run, and ended with ${withoutAdvice(error.message)}; check its effect before you repeat it`;
+  // A message has the form `problem; advice`.
+  const [problem] = error.message.split('; ');
+  const message = `${what} may have run, and ended with ${problem}; check its effect before you repeat it`;
   return new DecoraftError('Indeterminate', message, { cause: error });
 }
 

@@ -172,6 +172,7 @@ export {
   callGuard,
   findLackingResource,
   isMarkedDeliberate,
+  isMarkedForeign,
   MAX_CALL_DEPTH,
   UNLIMITED_DEPTH,
 } from './call-guard.js';

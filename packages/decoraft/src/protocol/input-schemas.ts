@@ -180,6 +180,6 @@ function createIssuesError(where: string, found: readonly ArgumentIssue[], count
   const { message, path } = found[0]!;
   const more = count > 1 ? ` (and ${count - 1} more)` : '';
   return new DecoraftError('InvalidArgument', `${where}: ${path.join('.')}: ${message}${more}`, {
-    data: { issues },
+    data: { issues, message, isFromApplication: true },
   });
 }

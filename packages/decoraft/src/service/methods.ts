@@ -265,7 +265,12 @@ function rethrow({ codes, where }: Procedure, thrown: unknown): never {
   if (!(thrown instanceof Error)) throw thrown;
   const { code, data, message } = thrown as Error & { readonly code?: unknown; readonly data?: unknown };
   if (!codes.includes(code)) throw thrown;
-  const details = { message, code, ...(data !== undefined && { data }) };
+  const details = {
+    message,
+    code,
+    ...(data !== undefined && { data }),
+    ...(!(thrown instanceof DecoraftError) && { isFromApplication: true }),
+  };
   throw markFinal(
     'rejected',
     new DecoraftError('CommandRejected', `${where}: ${message}`, { cause: thrown, data: details }),

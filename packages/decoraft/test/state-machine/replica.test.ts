@@ -166,6 +166,7 @@ describe('a command', () => {
     expect(getValue(outcome)).toBe('CommandRejected: notes.fail: no room');
     expect(outcome.kind === 'error' && jsonCodec.decode(outcome.data)).toEqual({
       message: 'no room',
+      isFromApplication: true,
       code: 'Full',
       data: { limit: 3 },
     });

@@ -8,16 +8,16 @@
  * created it. All other errors count as deliberate rejections. The release marks the user's errors, so the entries
  * of a release from before those marks keep their outcomes.
  */
-import { DecoraftError, findLackingResource, isMarkedDeliberate } from '../../base/index.js';
+import {
+  DecoraftError,
+  findLackingResource,
+  isEngineError,
+  isMarkedDeliberate,
+  isMarkedForeign,
+  isPlatformError,
+} from '../../base/index.js';
 import { toSourceStack } from './source-lines.js';
 
-const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
-  TypeError,
-  RangeError,
-  ReferenceError,
-  SyntaxError,
-  URIError,
-]);
 /** A user's error may be its own cause. */
 const MAX_CAUSES = 10;
 /** The message in a stack may quote a large argument, which must not displace the frames. */
@@ -46,8 +46,12 @@ export interface BugSource {
 const reported = new WeakSet<Error>();
 const sharedStacks = new WeakMap<Error, string>();
 
-export const isEngineError = (thrown: unknown): thrown is Error =>
-  ENGINE_ERRORS.has(Object(thrown).constructor);
+/** Whether the user's own code has thrown this on purpose, so that its message is fit for end users. */
+export function isFromApplication(thrown: unknown): boolean {
+  if (!(thrown instanceof Error)) return typeof thrown === 'string';
+  if (thrown instanceof DecoraftError || isMarkedForeign(thrown)) return false;
+  return isMarkedDeliberate(thrown) || !isPlatformError(thrown);
+}
 
 /** Calls the machine's listener if `thrown` is a bug, or wraps one. Never throws. */
 export function reportBug({ key, name, onBug }: BugSource, method: string, thrown: unknown): void {

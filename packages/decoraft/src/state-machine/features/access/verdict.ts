@@ -9,6 +9,7 @@ import {
   copyPrincipal,
   EVERY_USER,
   findMissingRole,
+  getErrorMessage,
   runUserCode,
   isPublic,
   isTrusted,
@@ -145,7 +146,8 @@ function runRule(
     // Another text would show a stranger whether the entity exists that the rule has called.
     if (isEntityMissing(thrown)) return refusal;
     reportBug(machine, name, thrown);
-    if (thrown instanceof WriteRefused) return { reason: `${subject} has failed: ${thrown.plainMessage}` };
+    if (thrown instanceof WriteRefused)
+      return { reason: `${subject} has failed: ${getErrorMessage(thrown.cause)}` };
     // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
     return { reason: `${subject} has thrown; make it return true or false` };
   }

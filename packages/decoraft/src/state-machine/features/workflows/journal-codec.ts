@@ -2,7 +2,7 @@
  * Converts between the values and errors of a workflow's code, and the encoded form in which the journal keeps them.
  * Every replica must store the same bytes, so errors become `StableError`s, which have no stack and no cause.
  */
-import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
+import { bytesToKey, callGuard, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { EndStatus, RunError } from '../../../protocol/index.js';
 import { toRejection } from '../../replica/registry/operation.js';
 import { checkReplySize, encodeStableError } from '../../replica/execution/replies.js';
@@ -83,5 +83,5 @@ export class JournalCodec {
 
 /** Returns an error that the caller of a command receives as `CommandRejected`, with `code` in its `data`. */
 export function createRejection(code: string, message: string): Error {
-  return Object.assign(new Error(message), { code });
+  return callGuard.markForeign(Object.assign(new Error(message), { code }));
 }

@@ -1,10 +1,16 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
-import { DecoraftError, getDetail, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
+import {
+  DecoraftError,
+  getDetail,
+  getErrorMessageWithoutCode,
+  hasCode,
+  isEngineError,
+} from '../../../base/index.js';
 import { isEntityMissing, type StableError } from '../../../protocol/index.js';
 import { ShortageError } from '../common/shortage.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../common/entry-result.js';
-import { findBug, isEngineError } from '../../fields/bugs.js';
+import { findBug } from '../../fields/bugs.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** @throws DecoraftError `InvalidArgument` above `maxReplyBytes`. */

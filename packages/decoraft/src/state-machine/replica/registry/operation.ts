@@ -26,7 +26,7 @@ import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver, Invocation } from '../execution/invocation.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
-import { reportBug, restoreNames } from '../../fields/bugs.js';
+import { reportBug, isFromApplication, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
 import { PROCESS_SOURCES } from '../../realm/sources.js';
 import { CallContext } from '../../realm/context.js';
@@ -306,7 +306,8 @@ function callMethod(self: StateMachine, name: string, args: readonly unknown[], 
 /** Returns the error that callers receive for an error of the user's code. */
 export function toRejection(thrown: unknown, where: string): DecoraftError {
   const message = `${where}: ${getErrorMessage(thrown)}`;
-  return new DecoraftError('CommandRejected', message, { cause: thrown, data: getErrorData(thrown) });
+  const data = { ...getErrorData(thrown), ...(isFromApplication(thrown) && { isFromApplication: true }) };
+  return new DecoraftError('CommandRejected', message, { cause: thrown, data });
 }
 
 /** The parts of an error that are sent to the caller: its message and, if present, `code` and `data`. */
