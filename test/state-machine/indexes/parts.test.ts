@@ -267,5 +267,5 @@ it('entries count for storedBytes', () => {
 
 function createPart(keys: string, end: string | null): PartPage {
   const items = Array.from(keys, (key) => [key, key, key, encodeValue(0)] as const);
-  return { id: '', items, end, children: [] };
+  return { id: '', items, end: end === null ? null : { position: end, cursor: end }, children: [] };
 }

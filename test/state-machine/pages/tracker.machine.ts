@@ -52,6 +52,7 @@ export class Tracker extends StateMachine {
       byWord: { keys: (facts, [org]) => toWordKeys(org, facts) },
     },
   });
+  private cursor: string | undefined = undefined;
 
   @cmd put(facts: Facts): void {
     this.rows.set([this.key, facts.number], facts);
@@ -66,6 +67,13 @@ export class Tracker extends StateMachine {
   @cmd putAndList(facts: Facts, view: View): number[] {
     this.put(facts);
     return this.list(view, { limit: 100 }).items;
+  }
+
+  /** Reads a list page by page, as a command that divides its work does. */
+  @cmd advance(view: View): number[] {
+    const { items, next } = this.list(view, { after: this.cursor, limit: 1 });
+    this.cursor = next;
+    return items;
   }
 
   @cmd misuse(mistake: 'delete' | 'clear' | 'command' | 'throw' | 'undefined' | 'count'): void {

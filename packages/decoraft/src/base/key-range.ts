@@ -53,7 +53,10 @@ export interface KeyRange<Key = OrderedKey, After = Key> {
 /** The options of a {@link KeyRange} that must not be `undefined`. */
 export const KEY_FILTERS: readonly string[] = ['prefix', 'startsWith', 'min', 'max'];
 
-/** Selects one page of a list. Both cursors are the `next` of a page of that list. */
+/**
+ * Selects one page of a list. Both cursors are the `next` of a page of that list: the same index, or the same table of
+ * the same entity. Any other text is refused with `InvalidArgument`. A cursor is encrypted, so it shows no key.
+ */
 export interface PageRequest {
   /** The page starts after this cursor. `undefined` selects the first page. */
   readonly after?: string | undefined;
@@ -92,7 +95,8 @@ export interface PageSearch<Key = OrderedKey> {
 export interface PagePredicate<Item> {
   /**
    * Only the items for which this returns true. It may read tables and entities, but must not change them. The `next`
-   * of a page may contain the key of a skipped item, so keep the data of different users apart with `prefix`.
+   * of a page shows no key of a skipped item, but it shows that one exists. So keep the data of different users apart
+   * with `prefix`.
    */
   readonly where?: (item: Item) => boolean;
 }

@@ -16,7 +16,7 @@ import {
   type PageSearch,
   type SelectionOptions,
 } from '../base/index.js';
-import { formatCursor } from './pages.js';
+import type { PageEnd } from './pages.js';
 import type { Operation } from './schema.js';
 import type { ChildGroup } from './splits.js';
 
@@ -93,8 +93,13 @@ export interface PartPage {
   /** Changes with the code of the index. */
   readonly id: string;
   readonly items: readonly PartItem[];
-  /** The last position that the part has read; `null` if that was the whole range. */
-  readonly end: string | null;
+  /** The cursor of each item, if the range may have items in several parts: the merged page can end at any of them. */
+  readonly cursors?: readonly string[];
+  /**
+   * `null` if the part has read the whole range. Its position hides nothing from a client: that cannot pass `where`,
+   * and the access rule has admitted it to all entries with the prefix.
+   */
+  readonly end: PageEnd | null;
   /** This part's share of {@link IndexPage.count}. */
   readonly count?: number;
   /** The groups that held the other entities at the same moment, so that each entity counts exactly once. */
@@ -148,15 +153,19 @@ export function mergePages(
   if (!haveSameIndex(parts))
     throw createNotReadyError('a change of the index has not reached all parts of the split group');
   const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
-  const [end] = parts.flatMap((part) => part.end ?? []).toSorted(compare);
-  const items = parts
-    .flatMap((part) => part.items)
-    .filter(([position]) => end === undefined || compare(position, end) <= 0)
-    .toSorted(([one], [other]) => compare(one, other));
-  const last = items.length > limit ? items[limit - 1]![0] : end;
+  const [end] = parts
+    .flatMap((part) => part.end ?? [])
+    .toSorted((one, other) => compare(one.position, other.position));
+  const entries = parts
+    .flatMap(({ cursors, items }) =>
+      items.map((item, at) => ({ item, position: item[0], cursor: cursors?.[at] })),
+    )
+    .filter(({ position }) => end === undefined || compare(position, end.position) <= 0)
+    .toSorted((one, other) => compare(one.position, other.position));
+  const last = entries.length > limit ? entries[limit - 1] : end;
   return {
-    items: items.slice(0, limit).map((item) => toListedItem(item, decode)),
-    ...(last !== undefined && { next: formatCursor(parts[0]!.id, last) }),
+    items: entries.slice(0, limit).map(({ item }) => toListedItem(item, decode)),
+    ...(last && { next: last.cursor! }),
     ...(count && { count: sumCounts(parts) }),
   };
 }

@@ -248,6 +248,20 @@ export const CLIENTS: readonly Mutation[] = [
     replace: 'place',
   },
   {
+    name: 'a table accepts the cursors of another entity',
+    test: 'test/state-machine/pages/cursors.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/tables/ranges.ts',
+    find: ', tables.machine.key]',
+    replace: ']',
+  },
+  {
+    name: 'the parts of a split seal cursors with different keys',
+    test: 'test/state-machine/pages/cursors.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/split.ts',
+    find: 'this.#replica.cursorKey.adopt(item.cursorKey);',
+    replace: '',
+  },
+  {
     name: 'a call of an index fails while the parts switch',
     test: 'test/state-machine/indexes/switching-parts.test.ts',
     file: 'packages/decoraft/src/client/group-client.ts',

@@ -125,7 +125,7 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a page continues beyond the end that a part has read',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/protocol/indexes.ts',
-    find: 'compare(position, end) <= 0',
+    find: 'compare(position, end.position) <= 0',
     replace: "position !== ''",
   },
   {

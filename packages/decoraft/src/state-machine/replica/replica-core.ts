@@ -70,6 +70,7 @@ import { MachineViews } from './execution/machine-views.js';
 import { ReplicaView } from './snapshot/replica-view.js';
 import { type ChunksBySection, decodeSections, type Section, type SectionData } from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { CursorKey } from './common/cursors.js';
 import { Sweeps } from '../store/sweep/sweeps.js';
 import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
@@ -132,6 +133,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   // The replicated state.
   readonly tickets: SessionTickets = new SessionTickets(this);
   readonly limits = new AgreedLimits();
+  readonly cursorKey = new CursorKey();
   readonly sessions: Sessions = new Sessions(this, (user) => this.quotas.mayRun(user, 'releases'));
   readonly timers: Timers = new Timers(this, (machine) => this.messages.takesTimers(machine));
   readonly messages: Messages = new Messages(this);
@@ -156,6 +158,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.calls.section,
     this.tickets.section,
     this.digest.section,
+    this.cursorKey.section,
   ];
 
   // The code that reads and changes it.
@@ -343,6 +346,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.#principal = principal;
       this.#defersWork = defersWork;
       this.advanceTime(time);
+      this.cursorKey.maybeCreate(seed);
       this.calls.beginEntry(index);
       this.commands.begin(entry, this.#time, seed);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };

@@ -227,7 +227,7 @@ export class Candidate {
           `an operator has removed the linked machine ${name}; choose a later --from`,
         );
       if (mirrored.has(id)) continue;
-      this.#shadow.adoptSemantics(actual);
+      this.#shadow.adoptSettings(actual);
       if (activations.of(id)) yield* this.#mirror(actual, id);
       mirrored.set(id, removalCount);
     }
@@ -433,7 +433,7 @@ export class Candidate {
   #track(actual: EntityReplica, address: Address): Tracked | undefined {
     const { key, machine } = address;
     if (!this.machines.has(machine) || !holds(actual, address)) return undefined;
-    this.#shadow.adoptSemantics(actual);
+    this.#shadow.adoptSettings(actual);
     const name = this.#getName(address);
     const known = this.#findCurrent(actual, name);
     if (known || !this.#isSelected(actual, address) || !isValidKey(key)) return known;
@@ -551,7 +551,7 @@ export class Candidate {
     const { key, machine, outputCount, outputs, undoneCount } = tracked;
     const candidate = this.machines.get(machine)!;
     const { sessions = [], timers: storedTimers = [] } = findHeader(actual, tracked) ?? {};
-    shadow.adoptSemantics(actual);
+    shadow.adoptSettings(actual);
     shadow.endSessions(tracked, actual.time, (id) => !sessions.includes(id) && !actual.sessions.get(id));
     const after = shadow.read(tracked);
     const header = findHeader(shadow.replica, tracked);

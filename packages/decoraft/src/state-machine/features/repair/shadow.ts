@@ -97,8 +97,12 @@ export class Shadow {
     return this.replica.machines.find(id)!.active;
   }
 
-  /** Switches to the semantics of another replica. Under other limits, a successful command could fail here. */
-  adoptSemantics(actual: EntityReplica): void {
+  /**
+   * Takes the semantics and the key of cursors from another replica. Under other limits, or with a cursor that is
+   * invalid here, a successful command could fail.
+   */
+  adoptSettings(actual: EntityReplica): void {
+    this.replica.cursorKey.adopt(actual.cursorKey.bytes);
     if (this.replica.semantics === actual.semantics) return;
     this.replica.machines.activations.activate(actual.machines.activations.of(SEMANTICS_MACHINE)!);
   }

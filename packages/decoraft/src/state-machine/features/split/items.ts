@@ -15,8 +15,8 @@ export type Item = CopyItem | RootItem | MessageItem | BacklogItem | ReadyItem |
 
 /** From a parent to its new child, in this order. */
 export type CopyItem =
-  /** The child discards everything that it has received before. */
-  | ({ readonly kind: 'begin' } & SlotRange)
+  /** The child discards everything that it has received before. From now on, it seals cursors as its parent does. */
+  | ({ readonly kind: 'begin'; readonly cursorKey: Uint8Array } & SlotRange)
   /** The record of an entity, or `null` if it was destroyed. A later one replaces it. */
   | {
       readonly kind: 'entity';

@@ -147,6 +147,7 @@ export class Splitter {
       Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
       sessions.restore([]);
       messages.reset();
+      this.#replica.cursorKey.adopt(item.cursorKey);
     } else if (item.kind === 'entity') {
       const store = machines.activations.of(item.machine) && this.#replica.entities.stores.get(item.machine);
       if (!store) return `a build with the entities of ID ${item.machine}`;
@@ -187,7 +188,7 @@ export class Splitter {
     Object.assign(copy, { hasBegun: true, cursor: createCursor(), rowCursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
     copy.changedRows.clear();
-    this.#split.send(group, { kind: 'begin', from, to });
+    this.#split.send(group, { kind: 'begin', from, to, cursorKey: this.#replica.cursorKey.bytes });
     this.#root.update(group);
   }
 

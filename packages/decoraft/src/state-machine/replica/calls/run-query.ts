@@ -205,7 +205,7 @@ export class QueryRunner {
       );
     }
     const index = own.open(name, where);
-    return () => index.readPage(range);
+    return () => index.readPart(range);
   }
 
   #runMeasured(query: Query): Uint8Array {

@@ -9,6 +9,7 @@ import type { MachineRegistry } from './machine-registry.js';
 import type { Features } from './seams.js';
 import type { AgreedLimits } from '../sessions/sessions.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
+import type { CursorKey } from '../common/cursors.js';
 
 /**
  * The members of `ReplicaCore` that its messages, tables, indexes and quotas use. These parts cannot import the
@@ -19,6 +20,7 @@ export interface ReplicaContext extends SemanticsSource {
   readonly limits: AgreedLimits;
   readonly machines: MachineRegistry;
   readonly rows: GroupRows;
+  readonly cursorKey: CursorKey;
   readonly calls: UserCalls;
   readonly live: LiveResults;
   readonly effects: ApplyEffects;

@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/index.js';
 import { decodeKey, decodeText, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { ENTRY } from '../keys.js';
+import { ListCursors } from '../../replica/common/cursors.js';
 import { PageScan, type PageSource, type Predicate } from '../pages/page-scan.js';
 import type { Draft } from '../row-changes.js';
 import { ID_LENGTH, type Index, IndexRows } from './index-rows.js';
@@ -23,27 +24,40 @@ const ITEMS: RowDecoder<PartItem> = {
   weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
 };
 
+/** Sealing takes longer than reading an item from the cache, and a live page needs the same cursors after each change. */
+const cursorsByItem = new WeakMap<PartItem, string>();
+
 /** Reads an index over entities. All methods throw `InvalidArgument` for an invalid range. */
 export class OpenIndex {
   readonly #draft: Draft;
   readonly #index: Index;
   readonly #table: Pick<OperationTable, 'code'>;
+  readonly #cursors: ListCursors;
 
   constructor(draft: Draft, index: Index, table: Pick<OperationTable, 'code'>) {
     this.#draft = draft;
     this.#index = index;
     this.#table = table;
+    this.#cursors = new ListCursors(draft.store.core.cursorKey, [draft.store.id, index.id]);
   }
 
   readPage(range: IndexRange): PartPage {
     return this.select(range)();
   }
 
+  /** Like {@link readPage}, for a client, which merges the page with those of the other parts of a split. */
+  readPart(range: IndexRange): PartPage {
+    const page = this.readPage(range);
+    const { ownership } = this.#draft.store.core.features;
+    if (!ownership.hasNeighbours || this.#isOfOnePartition(range)) return page;
+    return { ...page, cursors: page.items.map((item) => this.#getCursor(item)) };
+  }
+
   /** Checks a range, and returns the function that reads its page. That function throws what `where` throws. */
   select(range: IndexRange): (where?: Predicate<PartItem>) => PartPage {
     const { ownership } = this.#draft.store.core.features;
-    const { id, name, place } = this.#index;
-    const isOfOnePartition = findIndexPartition(this.#table, name, range.prefix) !== undefined;
+    const { id, place } = this.#index;
+    const isOfOnePartition = this.#isOfOnePartition(range);
     if (range.count && !isOfOnePartition && ownership.isPurging)
       throw createNotReadyError(`the counts of ${place} still include the entities that a split has moved`);
     checkIndexRange(range, place);
@@ -52,7 +66,7 @@ export class OpenIndex {
       kind: 'index',
       place,
       draft: this.#draft,
-      orderId: id,
+      cursors: this.#cursors,
       isEmpty: !ownership.holdsAnyKey,
       read: (row) => this.#readItem(row),
     };
@@ -71,6 +85,17 @@ export class OpenIndex {
       return new IndexRows(this.#draft).count(this.#index, prefix);
     const message = `${this.#index.place}: only a prefix has a count; omit min, max, startsWith and intersect`;
     throw new DecoraftError('InvalidArgument', message);
+  }
+
+  #getCursor(item: PartItem): string {
+    const [position] = item;
+    const cursor = cursorsByItem.get(item) ?? this.#cursors.seal(position);
+    cursorsByItem.set(item, cursor);
+    return cursor;
+  }
+
+  #isOfOnePartition({ prefix }: IndexRange): boolean {
+    return findIndexPartition(this.#table, this.#index.name, prefix) !== undefined;
   }
 
   /** Entities that a split has moved stay stored until they are purged. */

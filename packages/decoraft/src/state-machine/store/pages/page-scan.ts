@@ -20,10 +20,11 @@ import {
   type RowKey,
   type RowRange,
 } from '../../../base/index.js';
-import { MAX_PAGE_BYTES, parseCursors } from '../../../protocol/index.js';
+import { MAX_PAGE_BYTES, type PageEnd } from '../../../protocol/index.js';
 import { encodePrefix, type KeySpace, type MachineRow, toRowRange } from '../../../rows/index.js';
 import { getSources } from '../../realm/context.js';
 import type { Draft } from '../row-changes.js';
+import type { ListCursors } from '../../replica/common/cursors.js';
 import { Intersection } from './intersection.js';
 
 export type PageRange = KeyRange<OrderedKey, string> & PageRequest & PageSearch;
@@ -32,8 +33,7 @@ export type Predicate<Item> = (item: Item) => boolean;
 /** A table or an index. */
 export interface PageSource<Item> extends KeySpace {
   readonly draft: Draft;
-  /** Begins all its cursors. */
-  readonly orderId: string;
+  readonly cursors: ListCursors;
   /** If true, no row is read. */
   readonly isEmpty: boolean;
   /** The item is `undefined` if the page must skip this row. */
@@ -42,8 +42,8 @@ export interface PageSource<Item> extends KeySpace {
 
 export interface ScannedPage<Item> {
   readonly items: Item[];
-  /** The position after which the next page starts; `null` at the end of the range. */
-  readonly end: RowKey | null;
+  /** The next page starts after this entry; `null` at the end of the range. */
+  readonly end: PageEnd | null;
 }
 
 /** Separates the option `where` from the data of a range. @throws DecoraftError `InvalidArgument` */
@@ -74,14 +74,15 @@ export class PageScan<Item> {
 
   /** The caller checks the names of the options. @throws DecoraftError `InvalidArgument` for their values. */
   constructor(source: PageSource<Item>, range: PageRange) {
-    const { draft, orderId, place } = source;
+    const { cursors, draft, place } = source;
     const rules = draft.store.core.semantics.pages;
     const { intersect, limit, maxScanned = rules.maxScanned, through } = range;
     if (!Number.isInteger(maxScanned) || maxScanned < 1 || maxScanned > rules.maxScanned)
       refuse(place, `maxScanned must be an integer from 1 to ${rules.maxScanned}, got ${maxScanned}`);
     this.#source = source;
     this.#limit = limit;
-    this.#selected = toRowRange(source, range, parseCursors(orderId, range, place));
+    const borders = { after: cursors.open(range.after, place), through: cursors.open(through, place) };
+    this.#selected = toRowRange(source, range, borders);
     this.#maxWork = maxScanned;
     this.#maxPinnedWork = through === undefined ? maxScanned : 2 * maxScanned;
     if (intersect !== undefined)
@@ -97,7 +98,10 @@ export class PageScan<Item> {
     const source = this.#source;
     const { bytesPerEntry } = source.draft.store.core.semantics.pages;
     const items: Item[] = [];
-    const endAt = ({ key }: MachineRow) => ({ items: [...items], end: key.slice(source.base.length) });
+    const endAt = ({ key }: MachineRow): ScannedPage<Item> => {
+      const position = key.slice(source.base.length);
+      return { items: [...items], end: { position, cursor: source.cursors.seal(position) } };
+    };
     let pageBytes = 0;
     let previous: MachineRow | undefined;
     let shortPage: ScannedPage<Item> | undefined;

@@ -2,20 +2,16 @@
 import {
   checkSelection,
   DecoraftError,
-  hash128,
   KEY_FILTERS,
   type KeyRange,
-  keyToBytes,
   type OrderedKey,
   type PagePredicate,
   type RowKey,
   type SelectionOptions,
 } from '../../../base/index.js';
-import { formatCursor } from '../../../protocol/index.js';
 import {
   decodeKey,
   encodeKey,
-  encodeText,
   type KeyKind,
   type KeySpace,
   type MachineRow,
@@ -26,6 +22,7 @@ import type { TablePage } from '../../api/table.js';
 import { listIndexKeys } from '../../fields/table-fields.js';
 import type { Index } from '../indexes/index-rows.js';
 import { ENTRY, VALUES } from '../keys.js';
+import { ListCursors } from '../../replica/common/cursors.js';
 import { type PageRange, PageScan, type PageSource, takePredicate } from '../pages/page-scan.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { TableRows } from './table-rows.js';
@@ -95,16 +92,15 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
 
   page(range: PageRange & PagePredicate<Item>): TablePage<Item> {
     const { base, kind, place } = this;
-    // All cursors of this order begin with its ID. A cursor of another list, or of a replaced index, is refused.
-    const orderId = hash128(keyToBytes(encodeText(place + base))).slice(0, 8);
     checkSelection(place, range, PAGE_OPTIONS[kind]);
-    const { draft, head } = this.#rows;
+    const { draft, head, tables } = this.#rows;
     const source: PageSource<Item> = {
       base: (head?.prefix ?? '') + base,
       kind,
       place,
       draft,
-      orderId,
+      // The base of an index changes with its code. The prefix of the head changes when the table is cleared.
+      cursors: new ListCursors(draft.store.core.cursorKey, [place + base, tables.machine.key]),
       isEmpty: !head,
       read: (found) => {
         const content = this.#getContent(found);
@@ -113,7 +109,7 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
       },
     };
     const { end, items } = new PageScan(source, range).read(takePredicate(range, place).where);
-    return end === null ? { items } : { items, next: formatCursor(orderId, end) };
+    return end === null ? { items } : { items, next: end.cursor };
   }
 
   /** Only an index has counts. */
