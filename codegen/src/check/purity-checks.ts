@@ -152,8 +152,14 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     ),
   },
   locale: {
-    describe: 'depends on data about languages, which changes between versions of Node.js',
-    remedy: forAllRoles('Compare strings with < and >, and format values in the client.'),
+    describe: 'depends on data about languages and time zones, which changes between versions of Node.js',
+    remedy: {
+      ...forAllRoles(
+        'To use a time zone, convert in the client or in a service, and pass milliseconds since 1970: packages such as Luxon use the same data. Compare strings with < and >, and format values in the client.',
+      ),
+      query:
+        'Return the plain value, and convert or format it in the client. Compare strings with < and >. In a @qry that no command or workflow calls, you may allow it: `// decoraft-allow impure-locale: only shown`.',
+    },
   },
   proxy: {
     describe: 'sees the proxies that stand for the state during a command',
