@@ -4,103 +4,69 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/client';
 import * as external2 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_6b81c7e31499 } from '../releases/0002-6b81c7e31499.release.js';
-import { read as release7_e50a81009da4 } from '../releases/0007-e50a81009da4.release.js';
-import { read as part_6f105b027cad } from '../releases/parts/activity-ts.6f105b027cad.release.js';
+import { read as release8_e50a81009da4 } from '../releases/0008-e50a81009da4.release.js';
 import { read as part_aa2b9d7088c0 } from '../releases/parts/activity-ts.aa2b9d7088c0.release.js';
 import { read as part_a199c6684761 } from '../releases/parts/barriers-class.a199c6684761.release.js';
-import { read as part_d6f054899c8d } from '../releases/parts/barriers-machine-ts.d6f054899c8d.release.js';
 import { read as part_d9c3baf68a02 } from '../releases/parts/barriers-machine-ts.d9c3baf68a02.release.js';
 import { read as part_7a2c72d9de00 } from '../releases/parts/builds-ts.7a2c72d9de00.release.js';
 import { read as part_7f9916e7efd8 } from '../releases/parts/channels-class.7f9916e7efd8.release.js';
 import { read as part_44d6d675ce16 } from '../releases/parts/channels-machine-ts.44d6d675ce16.release.js';
-import { read as part_986b93b62f47 } from '../releases/parts/channels-machine-ts.986b93b62f47.release.js';
 import { read as part_f426a79cd6a4 } from '../releases/parts/checks-ts.f426a79cd6a4.release.js';
-import { read as part_f931a065f77e } from '../releases/parts/checks-ts.f931a065f77e.release.js';
 import { read as part_04f2eb28e52c } from '../releases/parts/copy-with-ts.04f2eb28e52c.release.js';
-import { read as part_66d5d749a1b1 } from '../releases/parts/count-bytes-ts.66d5d749a1b1.release.js';
 import { read as part_fe718909c63d } from '../releases/parts/count-bytes-ts.fe718909c63d.release.js';
 import { read as part_b637abf088b8 } from '../releases/parts/counter-class.b637abf088b8.release.js';
 import { read as part_2ad6908d1d55 } from '../releases/parts/counter-machine-ts.2ad6908d1d55.release.js';
-import { read as part_4008e249beb6 } from '../releases/parts/counter-machine-ts.4008e249beb6.release.js';
 import { read as part_337d37a33558 } from '../releases/parts/cron-dashboard-ts.337d37a33558.release.js';
-import { read as part_4481eb9ef99a } from '../releases/parts/cron-dashboard-ts.4481eb9ef99a.release.js';
 import { read as part_b2820b8e1361 } from '../releases/parts/cron-jobs-class.b2820b8e1361.release.js';
-import { read as part_5c914dbde132 } from '../releases/parts/cron-jobs-machine-ts.5c914dbde132.release.js';
 import { read as part_8ee44e37ef7b } from '../releases/parts/cron-jobs-machine-ts.8ee44e37ef7b.release.js';
 import { read as part_5773e749e141 } from '../releases/parts/dashboard-support-ts.5773e749e141.release.js';
-import { read as part_7af7f3131346 } from '../releases/parts/dashboard-support-ts.7af7f3131346.release.js';
 import { read as part_26d866be7ce1 } from '../releases/parts/data-ts.26d866be7ce1.release.js';
-import { read as part_65cf8546fe2f } from '../releases/parts/data-ts.65cf8546fe2f.release.js';
 import { read as part_f28fc6639ae4 } from '../releases/parts/elections-class.f28fc6639ae4.release.js';
-import { read as part_7d6daaa2c8c2 } from '../releases/parts/elections-machine-ts.7d6daaa2c8c2.release.js';
 import { read as part_98bd3c1694ae } from '../releases/parts/elections-machine-ts.98bd3c1694ae.release.js';
-import { read as part_8ab8b2721e01 } from '../releases/parts/entry-ends-ts.8ab8b2721e01.release.js';
 import { read as part_bd14b740adee } from '../releases/parts/entry-ends-ts.bd14b740adee.release.js';
 import { read as part_92fa45c0a041 } from '../releases/parts/fifo-ts.92fa45c0a041.release.js';
 import { read as part_9fa66b7280b5 } from '../releases/parts/listing-ts.9fa66b7280b5.release.js';
 import { read as part_d3aa0b0071d1 } from '../releases/parts/locks-class.d3aa0b0071d1.release.js';
-import { read as part_30c10d0638a7 } from '../releases/parts/locks-dashboard-ts.30c10d0638a7.release.js';
 import { read as part_ac7af8e21ebb } from '../releases/parts/locks-dashboard-ts.ac7af8e21ebb.release.js';
 import { read as part_37315990d61f } from '../releases/parts/locks-machine-ts.37315990d61f.release.js';
-import { read as part_e7910bf10c27 } from '../releases/parts/locks-machine-ts.e7910bf10c27.release.js';
-import { read as part_7d8cc1b24595 } from '../releases/parts/map-index-ts.7d8cc1b24595.release.js';
 import { read as part_f54e1dc029bf } from '../releases/parts/map-index-ts.f54e1dc029bf.release.js';
 import { read as part_fbbd63ee23e9 } from '../releases/parts/pages-class.fbbd63ee23e9.release.js';
 import { read as part_2c31e36f9ba2 } from '../releases/parts/pages-machine-ts.2c31e36f9ba2.release.js';
 import { read as part_ae124ae245b1 } from '../releases/parts/queue-index-ts.ae124ae245b1.release.js';
-import { read as part_dc88688de364 } from '../releases/parts/queue-index-ts.dc88688de364.release.js';
 import { read as part_bda4fdb8dfd3 } from '../releases/parts/queue-items-ts.bda4fdb8dfd3.release.js';
-import { read as part_e9a275ee6fab } from '../releases/parts/queue-items-ts.e9a275ee6fab.release.js';
 import { read as part_98396a20f9db } from '../releases/parts/queue-state-ts.98396a20f9db.release.js';
 import { read as part_12aa62eff817 } from '../releases/parts/queue-transitions-ts.12aa62eff817.release.js';
-import { read as part_6b0df9142133 } from '../releases/parts/queue-transitions-ts.6b0df9142133.release.js';
-import { read as part_07a05ae08c92 } from '../releases/parts/queues-class.07a05ae08c92.release.js';
 import { read as part_dad8edf0c7f0 } from '../releases/parts/queues-class.dad8edf0c7f0.release.js';
 import { read as part_3a90920450e3 } from '../releases/parts/queues-dashboard-ts.3a90920450e3.release.js';
-import { read as part_9175c6509030 } from '../releases/parts/queues-dashboard-ts.9175c6509030.release.js';
-import { read as part_810fb5021f52 } from '../releases/parts/queues-machine-ts.810fb5021f52.release.js';
 import { read as part_d3ac409e44ad } from '../releases/parts/queues-machine-ts.d3ac409e44ad.release.js';
 import { read as part_ea9b3bc17aaa } from '../releases/parts/rate-limits-class.ea9b3bc17aaa.release.js';
 import { read as part_200c65a122e8 } from '../releases/parts/rate-limits-machine-ts.200c65a122e8.release.js';
-import { read as part_b3efae3289fc } from '../releases/parts/rate-limits-machine-ts.b3efae3289fc.release.js';
 import { read as part_c0ef405d44df } from '../releases/parts/removal-ts.c0ef405d44df.release.js';
-import { read as part_c21defdb3d2e } from '../releases/parts/removal-ts.c21defdb3d2e.release.js';
-import { read as part_a64a9faf9e7d } from '../releases/parts/replicated-map-class.a64a9faf9e7d.release.js';
 import { read as part_eccd1899703b } from '../releases/parts/replicated-map-class.eccd1899703b.release.js';
-import { read as part_30cb5570c4fe } from '../releases/parts/replicated-map-machine-ts.30cb5570c4fe.release.js';
 import { read as part_66cd20586773 } from '../releases/parts/replicated-map-machine-ts.66cd20586773.release.js';
 import { read as part_ed2a78bbb7c5 } from '../releases/parts/replicated-set-class.ed2a78bbb7c5.release.js';
-import { read as part_97d8804cd0cf } from '../releases/parts/replicated-set-machine-ts.97d8804cd0cf.release.js';
 import { read as part_cff412336a8d } from '../releases/parts/replicated-set-machine-ts.cff412336a8d.release.js';
 import { read as part_8e9e11a4c354 } from '../releases/parts/result-store-class.8e9e11a4c354.release.js';
-import { read as part_a146ebccdf3c } from '../releases/parts/result-store-machine-ts.a146ebccdf3c.release.js';
 import { read as part_aff536ab0a4f } from '../releases/parts/result-store-machine-ts.aff536ab0a4f.release.js';
 import { read as part_ef5d25d09608 } from '../releases/parts/semaphores-class.ef5d25d09608.release.js';
 import { read as part_670dc0474c39 } from '../releases/parts/semaphores-machine-ts.670dc0474c39.release.js';
-import { read as part_c7bc81b71f81 } from '../releases/parts/semaphores-machine-ts.c7bc81b71f81.release.js';
 import { read as part_3bd9aee9dc0b } from '../releases/parts/sorted-keys-ts.3bd9aee9dc0b.release.js';
-import { read as part_de92a154c573 } from '../releases/parts/sorted-keys-ts.de92a154c573.release.js';
 import { read as part_0966a7f74ca7 } from '../releases/parts/store-scopes-ts.0966a7f74ca7.release.js';
-import { read as part_27196d17e59d } from '../releases/parts/store-scopes-ts.27196d17e59d.release.js';
 import { read as part_a59975e72dcb } from '../releases/parts/value-class.a59975e72dcb.release.js';
 import { read as part_a69c21ee107e } from '../releases/parts/value-machine-ts.a69c21ee107e.release.js';
-import { read as part_b940e500c99e } from '../releases/parts/value-machine-ts.b940e500c99e.release.js';
 import { read as part_8b5e87649c6a } from '../releases/parts/wait-line-ts.8b5e87649c6a.release.js';
-import { read as part_9670eda00d40 } from '../releases/parts/wait-line-ts.9670eda00d40.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
   id: 'e50a81009da4',
-  number: 7,
+  number: 8,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,
     'decoraft/generated/server': external2,
   },
   manifests: [
-    release2_6b81c7e31499,
-    release7_e50a81009da4,
+    release8_e50a81009da4,
   ],
   parts: {
     'a199c6684761': part_a199c6684761,
@@ -109,50 +75,14 @@ export const application: Application = new Application({
     'b2820b8e1361': part_b2820b8e1361,
     'f28fc6639ae4': part_f28fc6639ae4,
     'd3aa0b0071d1': part_d3aa0b0071d1,
-    '07a05ae08c92': part_07a05ae08c92,
+    'fbbd63ee23e9': part_fbbd63ee23e9,
+    'dad8edf0c7f0': part_dad8edf0c7f0,
     'ea9b3bc17aaa': part_ea9b3bc17aaa,
-    'a64a9faf9e7d': part_a64a9faf9e7d,
+    'eccd1899703b': part_eccd1899703b,
     'ed2a78bbb7c5': part_ed2a78bbb7c5,
     '8e9e11a4c354': part_8e9e11a4c354,
     'ef5d25d09608': part_ef5d25d09608,
     'a59975e72dcb': part_a59975e72dcb,
-    '66d5d749a1b1': part_66d5d749a1b1,
-    'f931a065f77e': part_f931a065f77e,
-    '9670eda00d40': part_9670eda00d40,
-    'd6f054899c8d': part_d6f054899c8d,
-    '986b93b62f47': part_986b93b62f47,
-    '4008e249beb6': part_4008e249beb6,
-    '65cf8546fe2f': part_65cf8546fe2f,
-    '9fa66b7280b5': part_9fa66b7280b5,
-    '7af7f3131346': part_7af7f3131346,
-    '4481eb9ef99a': part_4481eb9ef99a,
-    '5c914dbde132': part_5c914dbde132,
-    '7d6daaa2c8c2': part_7d6daaa2c8c2,
-    '30c10d0638a7': part_30c10d0638a7,
-    'e7910bf10c27': part_e7910bf10c27,
-    '04f2eb28e52c': part_04f2eb28e52c,
-    '92fa45c0a041': part_92fa45c0a041,
-    'e9a275ee6fab': part_e9a275ee6fab,
-    '98396a20f9db': part_98396a20f9db,
-    'de92a154c573': part_de92a154c573,
-    '8ab8b2721e01': part_8ab8b2721e01,
-    '6f105b027cad': part_6f105b027cad,
-    'dc88688de364': part_dc88688de364,
-    '6b0df9142133': part_6b0df9142133,
-    '9175c6509030': part_9175c6509030,
-    '810fb5021f52': part_810fb5021f52,
-    'c21defdb3d2e': part_c21defdb3d2e,
-    'b3efae3289fc': part_b3efae3289fc,
-    '7d8cc1b24595': part_7d8cc1b24595,
-    '30cb5570c4fe': part_30cb5570c4fe,
-    '97d8804cd0cf': part_97d8804cd0cf,
-    '27196d17e59d': part_27196d17e59d,
-    'a146ebccdf3c': part_a146ebccdf3c,
-    'c7bc81b71f81': part_c7bc81b71f81,
-    'b940e500c99e': part_b940e500c99e,
-    'fbbd63ee23e9': part_fbbd63ee23e9,
-    'dad8edf0c7f0': part_dad8edf0c7f0,
-    'eccd1899703b': part_eccd1899703b,
     'fe718909c63d': part_fe718909c63d,
     'f426a79cd6a4': part_f426a79cd6a4,
     '8b5e87649c6a': part_8b5e87649c6a,
@@ -160,6 +90,7 @@ export const application: Application = new Application({
     '44d6d675ce16': part_44d6d675ce16,
     '2ad6908d1d55': part_2ad6908d1d55,
     '26d866be7ce1': part_26d866be7ce1,
+    '9fa66b7280b5': part_9fa66b7280b5,
     '5773e749e141': part_5773e749e141,
     '337d37a33558': part_337d37a33558,
     '8ee44e37ef7b': part_8ee44e37ef7b,
@@ -168,7 +99,10 @@ export const application: Application = new Application({
     '37315990d61f': part_37315990d61f,
     '7a2c72d9de00': part_7a2c72d9de00,
     '2c31e36f9ba2': part_2c31e36f9ba2,
+    '04f2eb28e52c': part_04f2eb28e52c,
+    '92fa45c0a041': part_92fa45c0a041,
     'bda4fdb8dfd3': part_bda4fdb8dfd3,
+    '98396a20f9db': part_98396a20f9db,
     '3bd9aee9dc0b': part_3bd9aee9dc0b,
     'bd14b740adee': part_bd14b740adee,
     'aa2b9d7088c0': part_aa2b9d7088c0,
