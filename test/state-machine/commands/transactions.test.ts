@@ -48,6 +48,7 @@ describe('a command that throws changes nothing', () => {
     });
     expect(outcome.kind === 'error' && decodeValue(outcome.data)).toEqual({
       message: 'no',
+      isFromApplication: true,
       data: new Map([['a', { count: 9 }]]),
     });
   });
