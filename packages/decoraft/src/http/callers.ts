@@ -8,7 +8,7 @@ import {
   getForwardedFor,
   type Pass,
   type RpcServer,
-  type Visitor,
+  type IdentifiedConnection,
 } from '../rpc/server/index.js';
 import { CallWindow } from './call-window.js';
 import { HttpError } from './problems.js';
@@ -113,7 +113,7 @@ export class Caller {
   /** The address of this node. */
   readonly address: string;
   /** Returns the first connection as the gate has identified it. */
-  #getVisitor: (() => Visitor | undefined) | undefined;
+  #getIdentified: (() => IdentifiedConnection | undefined) | undefined;
   #cluster: Cluster | undefined;
   #timer: Timer | undefined;
   #running = 0;
@@ -132,13 +132,16 @@ export class Caller {
     return this.#hasEnded;
   }
 
-  get #visitor(): Visitor {
-    return this.#getVisitor!()!;
+  get #identified(): IdentifiedConnection {
+    return this.#getIdentified!()!;
   }
 
   /** Sessions that wait for a client to resume must leave room for those in use. */
   get maxDetachedSessions(): number {
-    return Math.min(MAX_DETACHED_SESSIONS, (this.#visitor.caller?.account?.quotas.sessions ?? Infinity) / 2);
+    return Math.min(
+      MAX_DETACHED_SESSIONS,
+      (this.#identified.caller?.account?.quotas.sessions ?? Infinity) / 2,
+    );
   }
 
   /** Each route has its own window, so that a slow operation delays no other. */
@@ -162,8 +165,8 @@ export class Caller {
   /** Counts a request until {@link end}. @throws DecoraftError `Overloaded` */
   async begin(): Promise<Pass> {
     // Also slows a user whose requests are all refused.
-    await this.#visitor.caller?.account?.whenReady();
-    const pass = this.#visitor.begin();
+    await this.#identified.caller?.account?.whenReady();
+    const pass = this.#identified.begin();
     this.#running += 1;
     this.#wasUsed = true;
     return pass;
@@ -216,7 +219,7 @@ export class Caller {
     return {
       dial: async (address, events) => {
         if (address !== this.address) throw createRefusal('Unavailable', `${address} is another node`);
-        const { connection, getVisitor } = this.#options.server.connect(
+        const { connection, getIdentified } = this.#options.server.connect(
           { certificate, forwardedFor, remoteAddress },
           {
             ...events,
@@ -226,7 +229,7 @@ export class Caller {
             },
           },
         );
-        this.#getVisitor ??= getVisitor;
+        this.#getIdentified ??= getIdentified;
         return connection;
       },
     };

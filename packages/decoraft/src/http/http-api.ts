@@ -189,7 +189,7 @@ export class HttpApi implements HttpHandlers {
     return { ...response, headers: { ...response.headers, ...cors, vary: 'origin' } };
   }
 
-  /** Keeps web pages from using the network position or the certificate of their visitor. */
+  /** Keeps web pages from using the network position or the certificate of their reader. */
   #checkSender(request: ApiRequest, isListed: boolean, isMounted: boolean): void {
     const { isOwnHost, origins, server } = this.#options;
     const origin = getHeader(request, 'origin');

@@ -5,8 +5,8 @@
  * and a handler or an HTTP body is only reached with that of the last.
  *
  * 1. `Seats.take` seats a connection, as a stranger that a newer one may displace. Public routes end here.
- * 2. {@link Gate.identify} verifies its credentials and counts it. {@link Visitor.review} repeats the check.
- * 3. {@link Visitor.begin} counts a request; one that a node or backend sends for a user, for that user.
+ * 2. {@link Gate.identify} verifies its credentials and counts it. {@link IdentifiedConnection.review} repeats the check.
+ * 3. {@link IdentifiedConnection.begin} counts a request; one that a node or backend sends for a user, for that user.
  * 4. {@link Pass.admit} checks the permission, and only then reads the arguments, within the user's quotas.
  *
  * A request to a group is a batch. The group passes each call in it to `Caller.checkAccess`, as step 4 does.
@@ -61,9 +61,9 @@ export class Gate {
    *
    * @throws DecoraftError `Unauthenticated`, `Unavailable`, `Overloaded`
    */
-  identify(seat: Seat, proof: Proof): Visitor | Promise<Visitor> {
+  identify(seat: Seat, proof: Proof): IdentifiedConnection | Promise<IdentifiedConnection> {
     const { authenticator } = this;
-    if (!authenticator) return new Visitor(this, seat, proof, undefined);
+    if (!authenticator) return new IdentifiedConnection(this, seat, proof, undefined);
     const [oldest] = this.#identifying.add(seat);
     if (this.#identifying.size > MAX_IDENTIFYING) {
       this.#identifying.delete(oldest!);
@@ -72,12 +72,12 @@ export class Gate {
     return authenticator
       .authenticate(proof)
       .finally(() => this.#identifying.delete(seat))
-      .then((identity) => new Visitor(this, seat, proof, identity));
+      .then((identity) => new IdentifiedConnection(this, seat, proof, identity));
   }
 }
 
-/** An identified connection. */
-export class Visitor {
+/** A connection whose credentials the gate has checked. */
+export class IdentifiedConnection {
   /** `undefined` on a server without authentication. */
   readonly caller: AuthenticatedCaller | undefined;
   /** The limits of this connection. */
@@ -218,7 +218,7 @@ export class Pass {
   }
 
   /**
-   * Checks the roles for a call whose arguments have not arrived. It must then travel over the visitor's
+   * Checks the roles for a call whose arguments have not arrived. It must then travel over the caller's
    * connection, which applies the remaining rules.
    *
    * @throws DecoraftError `PermissionDenied`

@@ -30,7 +30,7 @@ import {
 } from '../frames.js';
 import { isPart, PartJoiner } from '../parts.js';
 import { PULSE_INTERVAL_MS } from '../pulses.js';
-import { Visitor } from '../security/gate.js';
+import { IdentifiedConnection } from '../security/gate.js';
 import type { Account } from '../security/quotas.js';
 import type { Seat } from '../security/seats.js';
 import { type ConnectionInfo, Refusal } from '../service.js';
@@ -158,7 +158,7 @@ export class ServerConnection implements ConnectionEvents {
   readonly #helloTimer: Timer;
   readonly #seat: Seat;
   /** All three are set after the client's hello. */
-  #visitor: Visitor | undefined;
+  #identified: IdentifiedConnection | undefined;
   #dispatcher: Dispatcher | undefined;
   #keepAlive: KeepAlive | undefined;
   /**
@@ -193,8 +193,8 @@ export class ServerConnection implements ConnectionEvents {
     this.#seat = connection.seat ?? scope.gate.seats.take(connection.remoteAddress, displace);
   }
 
-  get visitor(): Visitor | undefined {
-    return this.#visitor;
+  get identified(): IdentifiedConnection | undefined {
+    return this.#identified;
   }
 
   /** Whether no request is pending. */
@@ -252,7 +252,7 @@ export class ServerConnection implements ConnectionEvents {
     if (!this.#hasEnded) this.#finish(`the connection closed with ${code}`);
     this.#countBuffered(0);
     this.#scope.gate.seats.leave(this.#seat);
-    this.#visitor?.leave();
+    this.#identified?.leave();
     this.#onClosed();
   }
 
@@ -291,7 +291,7 @@ export class ServerConnection implements ConnectionEvents {
 
   /** Closes the connection if its principal has expired or is revoked. */
   review(): void {
-    const reason = this.#hasEnded ? undefined : this.#visitor?.review();
+    const reason = this.#hasEnded ? undefined : this.#identified?.review();
     if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
     else this.#dispatcher?.stopRevokedStreams();
   }
@@ -358,11 +358,13 @@ export class ServerConnection implements ConnectionEvents {
   #handleHello(hello: Hello): void {
     if (this.#isAuthenticating) throw new MalformedBytes('a client must wait for the response to its hello');
     this.#isAuthenticating = true;
-    (this.#visitor ? this.#renew(hello, this.#visitor) : this.#identify(hello)).catch((thrown: unknown) => {
-      const error = DecoraftError.from(thrown);
-      writePayload(this.#batcher, 'refuse', 0, encodeError(error, hello.maxMessageBytes));
-      this.end(CloseCode.policyViolation, getErrorMessageWithoutCode(error));
-    });
+    (this.#identified ? this.#renew(hello, this.#identified) : this.#identify(hello)).catch(
+      (thrown: unknown) => {
+        const error = DecoraftError.from(thrown);
+        writePayload(this.#batcher, 'refuse', 0, encodeError(error, hello.maxMessageBytes));
+        this.end(CloseCode.policyViolation, getErrorMessageWithoutCode(error));
+      },
+    );
   }
 
   async #identify(hello: Hello): Promise<void> {
@@ -373,18 +375,18 @@ export class ServerConnection implements ConnectionEvents {
       remoteAddress,
       token: hello.token,
     });
-    const visitor = entering instanceof Visitor ? entering : await entering;
-    if (this.#hasEnded) visitor.leave();
-    else this.#open(hello, visitor);
+    const identified = entering instanceof IdentifiedConnection ? entering : await entering;
+    if (this.#hasEnded) identified.leave();
+    else this.#open(hello, identified);
   }
 
-  async #renew({ token }: Hello, visitor: Visitor): Promise<void> {
-    const isSame = await visitor.renew(token);
+  async #renew({ token }: Hello, identified: IdentifiedConnection): Promise<void> {
+    const isSame = await identified.renew(token);
     if (!isSame) this.end(CloseCode.normal, 'the new token has another ID or other roles; connect again');
-    else if (!this.#hasEnded) this.#sendHello(visitor);
+    else if (!this.#hasEnded) this.#sendHello(identified);
   }
 
-  #sendHello({ expiresAtMs, limits }: Visitor, principalId?: string): void {
+  #sendHello({ expiresAtMs, limits }: IdentifiedConnection, principalId?: string): void {
     this.#isAuthenticating = false;
     const { clock } = this.#scope;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
@@ -398,7 +400,7 @@ export class ServerConnection implements ConnectionEvents {
 
   /** Users receive pulses, also those without quotas. */
   get #hasPulses(): boolean {
-    return this.#visitor?.caller?.servesOthers === false;
+    return this.#identified?.caller?.servesOthers === false;
   }
 
   #sendPulse(): void {
@@ -407,16 +409,16 @@ export class ServerConnection implements ConnectionEvents {
     this.#memberChanges = memberChanges;
   }
 
-  #open({ maxMessageBytes, token }: Hello, visitor: Visitor): void {
+  #open({ maxMessageBytes, token }: Hello, identified: IdentifiedConnection): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
-    this.#visitor = visitor;
-    this.#account = visitor.caller?.account;
+    this.#identified = identified;
+    this.#account = identified.caller?.account;
     this.#connection.authenticated?.(this.#account?.maxMessageBytes ?? Infinity);
     this.#batcher.open(maxMessageBytes, PART_WINDOW_BYTES);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
-      visitor,
+      identified,
       responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope, this.#account),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
       whenWritable: () => this.#whenWritable(),
@@ -430,7 +432,7 @@ export class ServerConnection implements ConnectionEvents {
       pulse: this.#hasPulses ? () => this.#sendPulse() : undefined,
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    this.#sendHello(visitor, token ? visitor.caller?.principal.id : undefined);
+    this.#sendHello(identified, token ? identified.caller?.principal.id : undefined);
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 
@@ -463,7 +465,8 @@ export class ServerConnection implements ConnectionEvents {
       case 'pong':
         break;
       case 'hello':
-        if (!this.#visitor?.caller) throw new MalformedBytes('a client must not send hello after its hello');
+        if (!this.#identified?.caller)
+          throw new MalformedBytes('a client must not send hello after its hello');
         this.#handleHello(decodeHello(frame));
         break;
       case 'part':

@@ -20,7 +20,7 @@ import {
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
-import { findWorkRefusal, type Gate, type Pass, type Visitor } from '../security/gate.js';
+import { findWorkRefusal, type Gate, type Pass, type IdentifiedConnection } from '../security/gate.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
 import {
   type CallContext,
@@ -82,7 +82,7 @@ export interface ServerScope {
 export interface DispatcherOptions {
   readonly scope: ServerScope;
   readonly responses: ResponseWriter;
-  readonly visitor: Visitor;
+  readonly identified: IdentifiedConnection;
   readonly connection: ConnectionInfo;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
@@ -106,7 +106,7 @@ const METHOD_KIND = {
 export class Dispatcher {
   readonly #scope: ServerScope;
   readonly #responses: ResponseWriter;
-  readonly #visitor: Visitor;
+  readonly #identified: IdentifiedConnection;
   readonly #connection: ConnectionInfo;
   readonly #whenWritable: () => Promise<void> | undefined;
   readonly #deadlines: DeadlineTimer;
@@ -120,13 +120,13 @@ export class Dispatcher {
   #callCount = 0;
   #streamCount = 0;
 
-  constructor({ scope, visitor, responses, connection, whenWritable, onError }: DispatcherOptions) {
-    this.#visitor = visitor;
+  constructor({ scope, identified, responses, connection, whenWritable, onError }: DispatcherOptions) {
+    this.#identified = identified;
     this.#scope = scope;
     this.#responses = responses;
     this.#connection = connection;
     this.#whenWritable = whenWritable;
-    this.#limiter = new ConnectionLimiter(scope, connection.id, visitor.caller?.account);
+    this.#limiter = new ConnectionLimiter(scope, connection.id, identified.caller?.account);
     this.#requestStreams = new IncomingRequestStreams(this.#limiter, responses);
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
     this.#waiting = new WaitingRequests({
@@ -170,7 +170,7 @@ export class Dispatcher {
     } catch (thrown) {
       if (thrown instanceof MalformedBytes) throw thrown;
       if (!(thrown instanceof DecoraftError || thrown instanceof InvalidCall)) throw thrown;
-      this.#visitor.caller?.account?.spend(REFUSAL_WORK_MS);
+      this.#identified.caller?.account?.spend(REFUSAL_WORK_MS);
       if (frame.kind === 'send') return;
       if (thrown instanceof DecoraftError) this.#responses.refuse(frame.requestId, thrown);
       else this.#responses.fail(frame.requestId, thrown.cause, thrown.message);
@@ -212,7 +212,7 @@ export class Dispatcher {
   /** Ends the streams of a backend's revoked users. The connection stays open for the others. */
   stopRevokedStreams(): void {
     for (const [requestId, { call }] of this.#streams) {
-      const revocation = call.pass.isActing && this.#visitor.findRevocation(call.pass.caller!);
+      const revocation = call.pass.isActing && this.#identified.findRevocation(call.pass.caller!);
       if (revocation) this.#fail(requestId, revocation);
     }
   }
@@ -236,7 +236,7 @@ export class Dispatcher {
     const { fullName } = registered;
     const method = this.#selectMethod(registered);
     if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
-    checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#visitor.limits.maxInFlightCalls);
+    checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#identified.limits.maxInFlightCalls);
     const nowMs = this.#scope.clock.monotonicMs();
     const call = this.#createContext(frame, registered, nowMs);
     const release = this.#acquire(registered, call, payload.length, nowMs);
@@ -282,7 +282,7 @@ export class Dispatcher {
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
       throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
-    const { callerWindowBytes, maxStreams } = this.#visitor.limits;
+    const { callerWindowBytes, maxStreams } = this.#identified.limits;
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
     const acceptsItems = method.kind !== 'stream';
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
@@ -402,7 +402,7 @@ export class Dispatcher {
    * Interceptors have seen a forwarded call on the first node, and must not refuse the own calls of nodes.
    */
   #selectMethod({ bare, method }: RegisteredMethod): Method {
-    return this.#visitor.caller?.node === undefined ? method : bare;
+    return this.#identified.caller?.node === undefined ? method : bare;
   }
 
   /**
@@ -428,7 +428,7 @@ export class Dispatcher {
   ): () => void {
     const { clock } = this.#scope;
     const { account, caller } = pass;
-    const isForwarded = account && caller !== this.#visitor.caller;
+    const isForwarded = account && caller !== this.#identified.caller;
     // A forwarded request uses the share of its user, not that of the node or backend.
     const limiter = isForwarded
       ? new ConnectionLimiter(this.#scope, this.#connection.id, account)
@@ -470,7 +470,7 @@ export class Dispatcher {
     const { clock, scheduler } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : (nowMs ?? clock.monotonicMs()) + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
-    const pass = this.#visitor.begin(decoded);
+    const pass = this.#identified.begin(decoded);
     if (registered.bare.scheduling !== 'none') scheduler.overruns.recordCall(pass.account?.id);
     if (pass.caller) admit(pass, registered, payload);
     return new IncomingCall(pass, this.#connection, decoded, deadlineMs, clock);

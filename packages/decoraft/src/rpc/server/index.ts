@@ -35,7 +35,7 @@ export type {
   ServiceOptions,
 } from './service-registry.js';
 export { type Authenticate, type Credentials, type SecurityOptions } from '../security/authenticator.js';
-export type { Intake, Pass, Visitor } from '../security/gate.js';
+export type { Intake, Pass, IdentifiedConnection } from '../security/gate.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
 export { type AccessRules, AuthenticatedCaller, resolveRoles, type TokenInfo } from '../security/access.js';

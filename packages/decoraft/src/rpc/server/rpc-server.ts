@@ -22,7 +22,7 @@ import type {
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import { MemoryEndpoint } from '../memory-transport.js';
-import { Gate, type Visitor } from '../security/gate.js';
+import { Gate, type IdentifiedConnection } from '../security/gate.js';
 import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
@@ -302,10 +302,10 @@ export class RpcServer {
   connect(
     client: Pick<AcceptedConnection, 'certificate' | 'forwardedFor' | 'remoteAddress'>,
     events: ConnectionEvents,
-  ): { readonly connection: Connection; readonly getVisitor: () => Visitor | undefined } {
+  ): { readonly connection: Connection; readonly getIdentified: () => IdentifiedConnection | undefined } {
     let accepted: ServerConnection;
     const endpoint = new MemoryEndpoint((inner) => (accepted = this.#accept(Object.assign(inner, client))));
-    return { connection: endpoint.connect(events), getVisitor: () => accepted.visitor };
+    return { connection: endpoint.connect(events), getIdentified: () => accepted.identified };
   }
 
   /**
