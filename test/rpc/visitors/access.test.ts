@@ -49,7 +49,7 @@ describe('a public query', () => {
     const visitors = [await visit('203.0.113.1'), await visit('203.0.113.2')];
     const values = visitors.map(({ blog }) => collect(blog.live.getCaller()));
     await cluster.until('both have a value', () => values.flat().length === 2);
-    expect(values.flat()).toEqual(Array(2).fill({ id: 'decoraft:visitor', roles: [] }));
+    expect(values.flat()).toEqual(visitors.map(() => ({ id: 'decoraft:visitor', roles: [] })));
     expect(node.raft.groupStatus.replica.live.listMethods()).toMatchObject([{ viewers: 2, results: 1 }]);
   });
 

@@ -1,4 +1,4 @@
-import { type WebSocketConstructor, webSocketDialer } from 'decoraft/internal/rpc';
+import { webSocketDialer } from 'decoraft/internal/rpc';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { createRequest, EventReader, readReply, STREAM } from '../../http/support.js';
@@ -26,7 +26,7 @@ async function connectFrom(localAddress: string, forwardedFor: string) {
       super(url, { localAddress, headers: { 'x-forwarded-for': forwardedFor } });
     }
   }
-  const transport = webSocketDialer({ WebSocket: Proxied as WebSocketConstructor });
+  const transport = webSocketDialer({ WebSocket: Proxied });
   return createAppClient(
     (await cluster.connect({ transport }, [`ws://${cluster.peers['a']}`])).client,
     PATIENT,

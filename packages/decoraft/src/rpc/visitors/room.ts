@@ -27,6 +27,8 @@ export interface VisitorUsage {
   holders: number;
 }
 
+const createUsage = (limit: number): VisitorUsage => ({ limit: Math.floor(limit), total: 0, holders: 0 });
+
 export class VisitorRoom {
   /** Visitors cannot reach the other resources, which belong to commands and events. */
   readonly usages: ReadonlyMap<LimitName, VisitorUsage>;
@@ -40,7 +42,6 @@ export class VisitorRoom {
   readonly #leaving = new Set<Holder>();
 
   constructor({ maxConnections, maxServerCallBytes, maxServerCalls, maxUserHeapBytes }: RpcLimits) {
-    const createUsage = (limit: number): VisitorUsage => ({ limit: Math.floor(limit), total: 0, holders: 0 });
     this.usages = new Map([
       ['connections', createUsage(maxConnections / 2)],
       ['calls', createUsage(maxServerCalls / 2)],

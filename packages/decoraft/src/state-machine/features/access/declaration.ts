@@ -26,6 +26,8 @@ export function assertAccessDeclared(
   if (problem) throw new DecoraftError('InvalidArgument', `${machine.constructor.name}.access ${problem}`);
 }
 
+const needsRule = (roles: readonly string[] = []): boolean => !roles.every(isTrusted) && !isPublic(roles);
+
 function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDeclared>): string | undefined {
   const access: unknown = getAccess(machine);
   if (!getEntityOptions(machine))
@@ -34,7 +36,6 @@ function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDecla
       : `needs a key; register the class with entities(${machine.constructor.name})`;
   if (access === 'owner' || access === 'everybody' || typeof access === 'function') return undefined;
   if (access !== undefined) return `is ${JSON.stringify(access)}; ${ADVICE}`;
-  const needsRule = (roles: readonly string[] = []): boolean => !roles.every(isTrusted) && !isPublic(roles);
   const open = getOperations(machine).operations.find(
     (each) => !each.internal && !isIndex(each) && needsRule(getRoles(each.name)),
   );
