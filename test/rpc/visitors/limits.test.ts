@@ -95,6 +95,38 @@ describe('all visitors together', () => {
     expect(log.filter((line) => line.includes('decoraft:visitor'))).toHaveLength(10);
   });
 
+  it(
+    'leave time to users and to a light visitor, however many slow queries they send',
+    { tags: 'slow' },
+    async () => {
+      const { ada, cluster, visit } = await startSite({
+        authorize(_principal, { method }) {
+          if (method === 'print') cluster.clock.advance(50);
+          return true;
+        },
+      });
+      const { blog: honest } = await visit('203.0.113.1');
+      const abusive = await Promise.all(Array.from({ length: 30 }, (_, host) => visit(`192.0.2.${host}`)));
+      let printCount = 0;
+      for (const { blog } of abusive)
+        for (let left = 20; left > 0; left--)
+          blog
+            .with({ timeoutMs: 600_000 })
+            .print(1)
+            .then(
+              () => (printCount += 1),
+              () => undefined,
+            );
+      // Until its first query, an address looks as light as any other.
+      await cluster.until('each has had a turn', () => printCount >= abusive.length);
+      for (const motto of ['one', 'two', 'three']) {
+        await cluster.during(ada.blog.setMotto(motto));
+        expect(await cluster.during(honest.getMotto())).toBe(motto);
+      }
+      expect(printCount).toBeLessThan(2 * abusive.length);
+    },
+  );
+
   it('wait for their results once those have used half of the time, and users do not', async () => {
     const { ada, cluster, readMetric, visit } = await startSite();
     const visitors = [];
