@@ -3,9 +3,10 @@ import { readFileSync } from 'node:fs';
 import { request as createRequest, type IncomingMessage } from 'node:http';
 import { createConnection } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { connect } from 'decoraft/client';
+import { connect, webSocketDialer } from 'decoraft/client';
 import { stableHash } from 'decoraft/internal/base';
 import { expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
 import { Running, Workspace } from '../../packages/cli/test/command.js';
 import { freePeers } from '../support/node-process.js';
 
@@ -58,9 +59,11 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   await ada('organization/remove-member', { organizationId, memberIdOrEmail: member.id });
   expect((await alan('organization/accept-invitation', { invitationId: alansId })).status).toBe(400);
 
-  expect(await findLoginAddress(url, '127.0.0.3', '')).toBe('127.0.0.3');
-  expect(await findLoginAddress(url, '127.0.0.3', '192.0.2.1')).toBe('127.0.0.3');
-  expect(await findLoginAddress(url, PROXY, '192.0.2.1, 192.0.2.2')).toBe('192.0.2.2');
+  for (const findAddress of [findLoginAddress, findVisitorAddress]) {
+    expect(await findAddress(url, '127.0.0.3', '')).toBe('127.0.0.3');
+    expect(await findAddress(url, '127.0.0.3', '192.0.2.1')).toBe('127.0.0.3');
+    expect(await findAddress(url, PROXY, '192.0.2.1, 192.0.2.2')).toBe('192.0.2.2');
+  }
 
   // `Team.tasks` spreads its page into the options of an index of all teams.
   const blueId = await readId(eve('organization/create', { name: 'Blue', slug: 'blue' }));
@@ -169,6 +172,22 @@ async function findLoginAddress(url: string, localAddress: string, forwardedFor:
   const cookie = login.resume().headers['set-cookie']![0]!.split(';')[0]!;
   const response = await fetch(`${url}/api/auth/get-session`, { headers: { cookie } });
   return ((await response.json()) as { session: { ipAddress: string } }).session.ipAddress;
+}
+
+/** Opens a WebSocket without a token, and returns the address that the node names in its refusal of a query. */
+async function findVisitorAddress(url: string, localAddress: string, forwardedFor: string): Promise<string> {
+  const headers = forwardedFor ? { 'x-forwarded-for': forwardedFor } : {};
+  class BoundWebSocket extends WebSocket {
+    constructor(address: string, protocols: string[]) {
+      super(address, protocols, { headers, localAddress });
+    }
+  }
+  const transport = webSocketDialer({ WebSocket: BoundWebSocket });
+  const visitor = await connect([`${url.replace('http', 'ws')}/db`], { transport });
+  const query = { machine: 'teams', name: 'members', operation: stableHash('members'), args: ['any'] };
+  const refusal = await visitor.query(query).catch(String);
+  await visitor.close();
+  return /decoraft:visitor:([\d.]+)/.exec(String(refusal))![1]!;
 }
 
 /** The proxy turns an upgrade with a body into a plain request. Returns the response. */

@@ -60,11 +60,9 @@ export async function startWebServer(options: Options): Promise<void> {
   const server = createServer({ keepAliveTimeout: 620_000, maxHeaderSize: 8_192 }, app);
   // The node checks the origin and the token of each WebSocket. Without TLS, it only accepts them from 127.0.0.1.
   server.on('upgrade', (request, socket, head) => {
-    // This server is a proxy too, so it adds its caller to the list.
-    const addresses = [request.headers['x-forwarded-for'], request.socket.remoteAddress];
-    request.headers['x-forwarded-for'] = addresses.filter(Boolean).join(', ');
     // With its own path, a malformed upgrade could read the node's other routes, such as /metrics.
-    const proxy = { localAddress: '127.0.0.1', ignorePath: true };
+    // `xfwd` adds the caller to X-Forwarded-For, so that the node can limit each visitor.
+    const proxy = { localAddress: '127.0.0.1', ignorePath: true, xfwd: true };
     proxyUpgrade(`ws://${nodeAddress}`, request, socket, head, proxy).catch(() => socket.destroy());
   });
   const host = process.env['NODE_ENV'] === 'production' ? undefined : '127.0.0.1';
