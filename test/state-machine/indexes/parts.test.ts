@@ -1,12 +1,19 @@
 import type { StateMachine } from 'decoraft';
-import { type IndexRange, machineId, mergePages, type PartPage } from 'decoraft/internal/protocol';
+import {
+  type IndexRange,
+  machineId,
+  mergePages,
+  type PartPage,
+  UNIQUE_PART,
+} from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
+import { createErasure } from '../../rigs/swarm/features/erasures.js';
 import { createCall, GroupLog } from '../split/group-log.js';
-import { count, findKeys } from '../split/support.js';
+import { count, findKeys, MOVES } from '../split/support.js';
 import { Order } from './generated/operations.js';
 import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
@@ -29,6 +36,12 @@ function settle(log: GroupLog): void {
   }
 }
 
+/** Delivers the settings or reports of one part, and lets the receiver act on them. */
+function pass(from: GroupLog, to: GroupLog): void {
+  from.deliver(to);
+  to.append({ kind: 'advance-time' });
+}
+
 const describeRelease = ({ replica }: GroupLog) => replica.upgrades.listReleases()[0]!;
 
 function readPage(logs: readonly GroupLog[], range: IndexRange) {
@@ -45,21 +58,21 @@ describe('during a build, the parts of a split', () => {
   const keys = count(130);
   const read = (...logs: GroupLog[]) => listEntities(readPage(logs, { limit: 200 }));
 
-  function startSplit(newest = Inverted) {
+  function startSplit(newest: typeof Score = Inverted, first: typeof Score = Ranked) {
     const parent = createLog(newest);
     const child = createLog(newest, parent);
-    for (const log of [parent, child]) deploy(log, Ranked);
+    for (const log of [parent, child]) deploy(log, first);
     fill(parent, keys);
     return { child: parent.startSplit(child), parent };
   }
 
-  function stageInBoth() {
-    const { child, parent } = startSplit();
+  function stageInBoth(type: typeof Score = Inverted, first: typeof Score = Ranked) {
+    const { child, parent } = startSplit(type, first);
     parent.finishSplit(child);
-    deploy(parent, Inverted);
+    deploy(parent, type);
     settle(parent);
     parent.deliver(child);
-    deploy(child, Inverted);
+    deploy(child, type);
     settle(child);
     for (const { replica } of [parent, child]) replica.restore(replica.snapshot());
     return { child, parent };
@@ -72,12 +85,85 @@ describe('during a build, the parts of a split', () => {
       ['chat'],
     ]);
     expect(read(parent, child)).toEqual(keys);
-    child.deliver(parent);
-    settle(parent);
+    pass(child, parent);
+    pass(parent, child);
+    expect(read(parent, child)).toEqual(keys);
+    pass(child, parent);
     expect(() => read(parent, child)).toThrow('has not reached all parts');
-    parent.deliver(child);
-    child.append({ kind: 'advance-time' });
+    pass(parent, child);
     expect(read(parent, child)).toEqual(keys.toReversed());
+  });
+
+  describe('with a new unique index', () => {
+    class ByTenant extends Ranked {
+      override ranking() {
+        return { key: [this.key.split('/')[0], this.total()] as never };
+      }
+    }
+    class Unique extends ByTenant {}
+    defineRelease(ByTenant, undefined, { partitioned: 'true' });
+    defineRelease(Unique, ByTenant, { partitioned: 'true', [`${UNIQUE_PART}ranking`]: '' });
+    const [twin, other] = [`${MOVES}/twin`, `${MOVES}/other`];
+    const listReleases = (...logs: GroupLog[]) => logs.map((log) => describeRelease(log).release);
+
+    /** Returns parts that are ready, before the root has received that report. */
+    function prepare() {
+      const { child, parent } = stageInBoth(Unique, ByTenant);
+      const session = parent.open();
+      pass(parent, child);
+      const run = (name: string, ...args: unknown[]) => child.command(session, createCall(name, args));
+      run('add', other, 1_000);
+      return { child, parent, run };
+    }
+
+    it('all keep the old release after a late duplicate, until it is corrected', () => {
+      const { child, parent, run } = prepare();
+      run('add', twin, 1_000);
+      pass(child, parent);
+      pass(parent, child);
+      pass(child, parent);
+      settle(parent);
+      pass(parent, child);
+      expect(listReleases(parent, child)).toEqual([1, 1]);
+      run('add', twin, 1);
+      settle(child);
+      for (let round = 0; round < 2; round++) {
+        pass(child, parent);
+        pass(parent, child);
+      }
+      expect(listReleases(parent, child)).toEqual([2, 2]);
+    });
+
+    it('change no data between their last report and their switch', () => {
+      const { child, parent, run } = prepare();
+      pass(child, parent);
+      pass(parent, child);
+      for (const { replica } of [parent, child]) replica.restore(replica.snapshot());
+      const call = { ...createCall('add', [twin, 1_000]), key: twin, principal: undefined, reply: undefined };
+      child.replica.messages.send([call], call);
+      expect(() => run('add', twin, 1_000)).toThrow('changes no data until chat has switched');
+      expect(() => child.append(createErasure('rooms', other))).toThrow('changes no data');
+      pass(child, parent);
+      parent.deliver(child);
+      expect(() => run('add', twin, 1_000)).toThrow('changes no data');
+      settle(child);
+      expect(listReleases(parent, child)).toEqual([2, 2]);
+      expect(child.replica.messages.list({ state: 'failed' }).records).toMatchObject([
+        { error: { code: 'AlreadyExists' } },
+      ]);
+    });
+
+    it('count no report of an earlier freeze, and do not freeze again for a part that is down', () => {
+      const { child, parent, run } = prepare();
+      pass(child, parent);
+      pass(parent, child);
+      settle(parent);
+      pass(child, parent);
+      settle(parent);
+      parent.deliver(child);
+      run('add', twin, 1);
+      expect(listReleases(parent, child)).toEqual([1, 1]);
+    });
   });
 
   it('drop a release that the root has cancelled', () => {

@@ -101,6 +101,27 @@ export const INDEXES: readonly Mutation[] = [
     replace: '&& false',
   },
   {
+    name: 'indexes: the root switches without a freeze',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/joint-switch.ts',
+    find: '!needsFreeze ||',
+    replace: 'true ||',
+  },
+  {
+    name: 'indexes: a part runs commands before it follows the root',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/joint-switch.ts',
+    find: ' || mustFollow',
+    replace: '',
+  },
+  {
+    name: 'indexes: a frozen part runs messages',
+    test: 'test/state-machine/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: ' && !this.features.ownership.isFrozen',
+    replace: '',
+  },
+  {
     name: 'indexes: a part keeps a cancelled release',
     test: 'test/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',

@@ -94,12 +94,17 @@ export const builds: Feature = {
           },
         };
       },
-      stepped({ isLeader, replica }) {
+      stepped({ group, isLeader, replica }) {
         const staged = isLeader && replica.machines.staged.find(APPLICATION);
         if (!staged) return;
         note();
         count(staged.isRollback ? 'staged-rollback' : 'staged', String(staged.timeMs));
-        if (replica.split.isChild) count('staged-in-part', String(staged.timeMs));
+        if (!replica.split.isChild) return;
+        count('staged-in-part', String(staged.timeMs));
+        if (replica.split.isFrozen) count('frozen', String(staged.timeMs));
+        const own = replica.upgrades.listReleases().find(({ application }) => application === APPLICATION)!;
+        const isLeftBehind = own.staged?.waitsFor.length === 0 && isBlocked(own);
+        check(!isLeftBehind, 'parts-switch-together', `the root has switched, but ${group} is blocked`);
       },
       operate(stage) {
         const { nowMs } = stage.world;

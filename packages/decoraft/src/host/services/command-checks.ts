@@ -137,6 +137,7 @@ function checkOwnership({ node, proposal }: CommandRequest): void {
   const { split } = node.replica;
   if (split.isChild && !('origin' in proposal)) throw split.createRootError('open or close sessions');
   split.assertReady(getSession(proposal));
+  if (proposal.kind === 'command') split.assertNotFrozen();
 }
 
 function checkSession({ context, node, proposal }: CommandRequest): void {

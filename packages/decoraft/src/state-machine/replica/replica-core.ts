@@ -272,7 +272,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * releases what it holds. Infinity if there is none.
    */
   get nextDueMs(): number {
-    if (!this.features.ownership.isReady) return Infinity;
+    const { isFrozen, isReady } = this.features.ownership;
+    if (!isReady) return Infinity;
+    if (isFrozen) return this.upgrades.nextDueMs;
     return Math.min(this.#nextWorkMs, this.messages.nextDueMs);
   }
 
@@ -614,7 +616,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.bill(undefined);
     // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
     const hasEnded = this.#applied >= entry.index;
-    if (wasReady && !hasEnded && !this.#defersWork && this.messages.nextDueMs <= this.#time) {
+    const mayRunMessages = wasReady && !hasEnded && !this.#defersWork && !this.features.ownership.isFrozen;
+    if (mayRunMessages && this.messages.nextDueMs <= this.#time) {
       yield* this.messages.runPending(limit);
       if (isBackground) yield* this.messages.runRanges();
     }
@@ -629,19 +632,25 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Does the work that is due before the entry's proposal. */
   *#runDue(limit: number, isIdle: boolean): PausableWork {
+    if (this.features.ownership.isFrozen) {
+      if (isIdle) yield* this.#continueUpgrades();
+      return;
+    }
     yield* this.#fireTimers(limit);
     if (this.entities.nextDueMs <= this.#time) yield* this.entities.fireTimers(limit);
     // In an entry with commands, a round of background work would delay those.
     if (isIdle && this.tables.nextDueMs <= this.#time) this.tables.collectGarbage();
     if (isIdle) yield* this.sweeps.runDue();
-    if (isIdle && this.upgrades.nextDueMs <= this.#time) {
-      const mayHaveSwitched = yield* this.upgrades.runDue(this.visibleIndex, this.#time);
-      if (mayHaveSwitched) this.messages.wakeAll();
-    }
+    if (isIdle && this.upgrades.nextDueMs <= this.#time) yield* this.#continueUpgrades();
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }
     yield* this.#releaseSessions(limit);
+  }
+
+  *#continueUpgrades(): PausableWork {
+    const mayHaveSwitched = yield* this.upgrades.runDue(this.visibleIndex, this.#time);
+    if (mayHaveSwitched) this.messages.wakeAll();
   }
 
   /** Fires the due timers of single machines, at most `limit` for each. */
@@ -669,6 +678,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const { index, term } = entry;
     try {
       this.#assertOwnSession(origin.session);
+      this.features.ownership.assertNotFrozen();
       return this.sessions.once(origin, () => ({
         index,
         term,

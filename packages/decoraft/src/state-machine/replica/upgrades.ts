@@ -300,7 +300,7 @@ export class Upgrades {
     const built = release.machines.map(({ runnable }) => runnable.id).filter((id) => builds.has(id));
     // A hold that precedes the agreement has prevented it. This one has begun during the build.
     if (built.length > 0 && this.#machines.activations.isHeld && !release.isRollback) return false;
-    return built.every((id) => builds.isReady(id)) && features.ownership.listAwaited(release).length === 0;
+    return built.every((id) => builds.isReady(id)) && features.ownership.prepareSwitch(release);
   }
 
   #drop(staged: StagedRelease, index: number): void {

@@ -307,6 +307,8 @@ export const VERSION_1 = {
     purgeIntervalMs: 20,
     /** The pause between two reviews of the users' backlogs, unless a backlog has grown. */
     reviewMs: 100,
+    /** The time for which the root lets its descendants stay frozen for a switch. Far below the deadline of a call. */
+    maxFreezeMs: 2_000,
   },
 
   /** The pace at which the rows of a removed machine are deleted. */

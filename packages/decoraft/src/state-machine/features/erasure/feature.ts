@@ -94,6 +94,8 @@ export class Erasures implements Feature {
   }
 
   *#applyEntry(erasure: EraseProposal): PausableWork<Uint8Array> {
+    // The cleanups may change other entities.
+    this.#replica.features.ownership.assertNotFrozen();
     const entities = erasure.entities.filter((address) => !this.#hasOtherOwner(address, erasure));
     const failures = yield* this.apply({ ...erasure, entities });
     return failures.length > 0 ? this.#replica.codec.encode(failures) : NO_BYTES;

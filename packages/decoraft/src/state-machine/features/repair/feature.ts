@@ -118,7 +118,8 @@ export class Repairs implements Feature {
 
   /** @throws DecoraftError If the active code refuses the state. */
   #prepare(repair: RepairProposal): PreparedRepair {
-    const { calls, options, visibleIndex } = this.#replica;
+    const { calls, features, options, visibleIndex } = this.#replica;
+    features.ownership.assertNotFrozen();
     const { key } = repair;
     const store = this.#getStore(repair);
     options.beforeChange?.(repair.machine, key);

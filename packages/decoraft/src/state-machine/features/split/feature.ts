@@ -1,4 +1,4 @@
-import type { RowKey } from '../../../base/index.js';
+import { createRefusal, type RowKey } from '../../../base/index.js';
 import {
   hashBehaviour,
   type MachineDefinition,
@@ -52,10 +52,11 @@ export class Split extends SplitGroup implements Feature, Ownership {
   }
 
   get nextDueMs(): number {
-    return this.state.purge?.dueMs ?? Infinity;
+    return Math.min(this.state.purge?.dueMs ?? Infinity, this.#exchange.jointSwitch.freezeEndMs);
   }
 
   runDue(_limit: number, isIdle: boolean): void {
+    this.#exchange.jointSwitch.maybeEndFreeze();
     if (isIdle) this.#exchange.splitter.purgeSome(this.#replica.time, this.#replica.visibleIndex);
   }
 
@@ -90,11 +91,26 @@ export class Split extends SplitGroup implements Feature, Ownership {
     return this.#exchange.jointSwitch.listAwaited(release);
   }
 
+  prepareSwitch(release: StagedRelease): boolean {
+    return this.#exchange.jointSwitch.prepareSwitch(release);
+  }
+
+  get isFrozen(): boolean {
+    return this.#exchange.jointSwitch.isFrozen;
+  }
+
+  assertNotFrozen(): void {
+    if (!this.isFrozen) return;
+    const message = `this part changes no data until ${this.state.parent} has switched to a new release; retry`;
+    throw createRefusal('Unavailable', message);
+  }
+
   isAbandoned(release: StagedRelease): boolean {
     return this.#exchange.jointSwitch.isAbandoned(release);
   }
 
   buildsUpdated(): void {
+    this.#exchange.jointSwitch.maybeEndFreeze();
     this.#exchange.jointSwitch.report();
   }
 

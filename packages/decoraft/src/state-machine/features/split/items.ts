@@ -64,11 +64,28 @@ export interface Settings {
   readonly entities: readonly MachineDefinition[];
   /** Their definitions in the staged releases: see `joint-switch.ts`. */
   readonly staged: readonly MachineDefinition[];
+  /** Missing before the first freeze. */
+  readonly round?: Round;
   readonly removals: readonly Removal[];
   /** See `hashBehaviour`. No descendant activates other code, which may need newer {@link singles}. */
   readonly behaviours: readonly (readonly [machine: MachineId, hash: number])[];
   /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */
   readonly events: readonly (readonly [prefix: string, refuses: boolean])[];
+}
+
+/** A step of the root towards a switch of all parts: see `joint-switch.ts`. */
+export interface Round {
+  /** Never repeats. */
+  readonly number: number;
+  readonly freeze?: Freeze;
+}
+
+/** The order to all descendants to change no data. */
+export interface Freeze {
+  /** The application that is about to switch. */
+  readonly application: string;
+  /** In the log time of the root. Descendants stay frozen until the next round arrives. */
+  readonly endMs: number;
 }
 
 /** See `StateMachine.send`. Passes from neighbour to neighbour until it reaches the group of its receiver. */
@@ -91,7 +108,7 @@ export interface BacklogItem {
   readonly exhausted: number;
 }
 
-/** From a child to its parent: the staged classes of the root to which it can switch. A later one replaces it. */
+/** From a child to its parent: the staged classes of the root to which it can switch, each with the round. A later one replaces it. */
 export interface ReadyItem {
   readonly kind: 'ready';
   readonly classes: readonly string[];

@@ -5,11 +5,19 @@
  *
  * 1. The root names its staged releases in its settings. The leader of each part then stages them too.
  * 2. A part reports to its parent for which of them it is ready, with all its descendants.
- * 3. The root switches when all its children are ready. The parts switch when the new settings arrive.
+ * 3. A later command could still block a part, for example with a duplicate in a new unique index. So when all are ready,
+ *    the root *freezes* the other parts: they change no data, and report again. Queries continue, and clients repeat
+ *    their commands.
+ * 4. The root switches when all its children are ready and frozen. The parts switch when the new settings arrive, before
+ *    they run anything else.
+ *
+ * If a part is down or no longer ready, the root ends the freeze after a short time, and returns to step 2. The start and
+ * the end of a freeze each begin a *round*, and a report only counts in its round. So a part that stays down causes no
+ * further freeze.
  */
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { StagedRelease } from '../../replica/machines/staged-releases.js';
-import type { ReadyItem } from './items.js';
+import type { Freeze, ReadyItem } from './items.js';
 import type { RootState } from './root.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
@@ -25,14 +33,61 @@ export class JointSwitch {
     this.#root = root;
   }
 
+  /** See `Ownership.isFrozen`. */
+  get isFrozen(): boolean {
+    if (!this.#split.isChild) return false;
+    const { staged } = this.#replica.machines;
+    // The settings that end a freeze may bring the switch of the root, which this part only follows at its review.
+    const mustFollow = staged.needsReview && staged.all.some((release) => !this.#isAhead(release));
+    return this.#root.round.freeze !== undefined || mustFollow;
+  }
+
+  /** The log time at which the root ends a freeze that has not led to a switch. */
+  get freezeEndMs(): number {
+    return this.#split.isChild ? Infinity : (this.#root.round.freeze?.endMs ?? Infinity);
+  }
+
   /** See `Ownership.listAwaited`. */
-  listAwaited({ machines }: StagedRelease): readonly string[] {
-    const { builds, entities } = this.#replica;
+  listAwaited(release: StagedRelease): readonly string[] {
     const { isChild, isReady, state } = this.#split;
-    if (isChild)
-      return isReady && machines.some(({ table }) => this.#differsFromRoot(table)) ? [state.parent] : [];
+    if (isChild) return isReady && this.#isAhead(release) ? [state.parent] : [];
+    return [...new Set(this.#listShared(release).flatMap((table) => this.#listUnready(table)))];
+  }
+
+  /** See `Ownership.prepareSwitch`. */
+  prepareSwitch(release: StagedRelease): boolean {
+    const { semantics, time } = this.#replica;
+    const { hasHandedOver, isChild } = this.#split;
+    if (this.listAwaited(release).length > 0) return false;
+    const needsFreeze = !isChild && hasHandedOver && this.#listShared(release).length > 0;
+    if (!needsFreeze || this.#root.round.freeze) return true;
+    this.#beginRound({ application: release.application, endMs: time + semantics.splits.maxFreezeMs });
+    return false;
+  }
+
+  /** In the root, ends a freeze if its time has passed, or its release is no longer staged. */
+  maybeEndFreeze(): void {
+    const { machines, time } = this.#replica;
+    const { freeze } = this.#root.round;
+    if (!freeze || this.#split.isChild) return;
+    if (freeze.endMs <= time || !machines.staged.find(freeze.application)) this.#beginRound();
+  }
+
+  #beginRound(freeze?: Freeze): void {
+    this.#root.round = { number: this.#root.round.number + 1, ...(freeze && { freeze }) };
+    this.#root.announceSettings();
+  }
+
+  /** Returns the classes of a release whose indexes all parts build. */
+  #listShared({ machines }: StagedRelease): readonly ActivatedOperations[] {
+    const { builds, entities } = this.#replica;
     const shared = machines.filter(({ runnable: { id } }) => entities.stores.has(id) && builds.has(id));
-    return [...new Set(shared.flatMap(({ table }) => this.#listUnready(table)))];
+    return shared.map(({ table }) => table);
+  }
+
+  /** Whether the root has not switched to a release yet. */
+  #isAhead({ machines }: StagedRelease): boolean {
+    return machines.some(({ table }) => this.#differsFromRoot(table));
   }
 
   /** See `Ownership.isAbandoned`. */
@@ -63,7 +118,9 @@ export class JointSwitch {
     const { isChild, isReady, state } = this.#split;
     if (!isChild || !isReady) return;
     const link = this.#split.getLink(state.parent);
-    const classes = this.#root.staged.filter((table) => this.#isReady(table)).map(identify);
+    const classes = this.#root.staged
+      .filter((table) => this.#isReady(table))
+      .map((table) => this.#identify(table));
     if (classes.join() === link.readyClasses.join()) return;
     link.readyClasses = classes;
     this.#split.send(state.parent, { kind: 'ready', classes });
@@ -84,9 +141,10 @@ export class JointSwitch {
   #listUnready(table: ActivatedOperations): readonly string[] {
     return this.#split.children
       .map(({ group }) => group)
-      .filter((group) => !this.#split.findLink(group)?.readyClasses.includes(identify(table)));
+      .filter((group) => !this.#split.findLink(group)?.readyClasses.includes(this.#identify(table)));
+  }
+
+  #identify({ activated, behaviour }: ActivatedOperations): string {
+    return `${activated.machine}/${behaviour}/${this.#root.round.number}`;
   }
 }
-
-const identify = ({ activated, behaviour }: ActivatedOperations): string =>
-  `${activated.machine}/${behaviour}`;

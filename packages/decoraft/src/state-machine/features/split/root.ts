@@ -17,7 +17,7 @@ import {
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Session } from '../../replica/sessions/sessions.js';
 import { ShortageError } from '../../replica/common/shortage.js';
-import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
+import type { EventItem, RootItem, Round, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
@@ -45,6 +45,8 @@ export class RootState implements EventSink {
   staged: readonly ActivatedOperations[] = [];
   /** In a descendant: see {@link Settings.behaviours}. */
   behaviours: ReadonlyMap<MachineId, number> | undefined;
+  /** Snapshots only have it in the settings, so the root must announce each change. */
+  round: Round = { number: 0 };
 
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
@@ -62,8 +64,9 @@ export class RootState implements EventSink {
 
   /** Must be called after the state was restored. */
   restored(): void {
-    const settings =
-      this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
+    const stored = this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
+    const settings = this.#split.isChild ? stored : undefined;
+    this.round = stored?.round ?? { number: 0 };
     this.#events = new Map(settings?.events);
     this.entities = settings?.entities.map(toActivatedOperations) ?? [];
     this.staged = settings?.staged.map(toActivatedOperations) ?? [];
@@ -84,6 +87,7 @@ export class RootState implements EventSink {
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
       entities: activations.all.filter(({ machine }) => entities.stores.has(machine)),
       staged: machines.staged.definitions.filter(({ machine }) => entities.stores.has(machine)),
+      ...(this.round.number > 0 && { round: this.round }),
       removals: this.#replica.removals.all,
       behaviours: activations.all.map(({ machine }) => [machine, activations.of(machine)!.behaviour]),
       events: named?.listEvents() ?? [],

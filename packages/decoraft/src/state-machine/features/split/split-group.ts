@@ -33,13 +33,16 @@ interface Core extends LimitsSource {
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
 export class SplitGroup implements Omit<
   Ownership,
+  | 'assertNotFrozen'
   | 'buildsUpdated'
   | 'findRemote'
   | 'forward'
   | 'isAbandoned'
+  | 'isFrozen'
   | 'listAwaited'
   | 'mayActivate'
   | 'noteRowChange'
+  | 'prepareSwitch'
   | 'spread'
 > {
   /** Only `apply` and a restore may change it. */

@@ -224,7 +224,8 @@ export class Workflows implements Feature {
    * @throws DecoraftError If the run could not record it. The leader then proposes the same outcome again.
    */
   #applyServiceReply({ call }: ServiceReplyProposal): void {
-    const { commands, machines, principal } = this.#core;
+    const { commands, features, machines, principal } = this.#core;
+    features.ownership.assertNotFrozen();
     // An operator has removed the workflow during the call.
     if (!machines.activations.of(call.machine)) return;
     const outcome = commands.deliver({ principal, ...call });

@@ -122,6 +122,8 @@ export interface Ownership {
   readonly hasNeighbours: boolean;
   /** False while the state of the group is still arriving from another. No code of a machine may run then. */
   readonly isReady: boolean;
+  /** True while the group is about to switch to a release together with others. No state of a machine may change then. */
+  readonly isFrozen: boolean;
   /** Whether keys have moved to other groups, with their subscriptions. */
   readonly hasHandedOver: boolean;
   /** The groups that have received those keys. */
@@ -135,6 +137,8 @@ export interface Ownership {
   assertHolds(machine: MachineId, key: string): void;
   /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
   assertReady(session?: SessionId): void;
+  /** @throws DecoraftError `Unavailable` while the group {@link isFrozen}. */
+  assertNotFrozen(): void;
   /** Must be called before the state of a key changes. */
   noteChange(machine: MachineId, key: string): void;
   /** Must be called when a row of a table changes. */
@@ -155,6 +159,8 @@ export interface Ownership {
   mayActivate(own: RegisteredMachine): boolean;
   /** Returns the neighbours for which the switch to a staged release must wait. */
   listAwaited(release: StagedRelease): readonly string[];
+  /** Called when only other groups could delay the switch to a staged release. Returns whether it may happen now. */
+  prepareSwitch(release: StagedRelease): boolean;
   /** Whether the other groups will not switch to a staged release, because it was cancelled or replaced there. */
   isAbandoned(release: StagedRelease): boolean;
   /** Called when the builds of indexes have visited all changed entities. */
@@ -178,6 +184,7 @@ export interface UserBacklogs {
 const OWNS_EVERYTHING: Ownership = {
   hasNeighbours: false,
   isReady: true,
+  isFrozen: false,
   hasHandedOver: false,
   children: [],
   holdsAnyKey: true,
@@ -186,6 +193,7 @@ const OWNS_EVERYTHING: Ownership = {
   holdsPartition: () => true,
   assertHolds() {},
   assertReady() {},
+  assertNotFrozen() {},
   noteChange() {},
   noteRowChange() {},
   findRemote: () => undefined,
@@ -196,6 +204,7 @@ const OWNS_EVERYTHING: Ownership = {
   findSpreadSlots: () => undefined,
   mayActivate: () => true,
   listAwaited: () => [],
+  prepareSwitch: () => true,
   isAbandoned: () => false,
   buildsUpdated() {},
 };
