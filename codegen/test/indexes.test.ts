@@ -65,9 +65,10 @@ test('an index is rebuilt only by a release that may change its entries', { tags
   );
 });
 
-test('a migration builds its indexes once, and again after a repair', { tags: 'slow' }, () => {
+/** Returns a function that releases a source, and names the indexes that its deployment builds. */
+function createBuildLister() {
   const workspace = new Workspace({ 'package.json': '{}' });
-  const listBuilds = (source: string, repairsMigration = false): readonly string[] => {
+  return (source: string, repairsMigration = false): readonly string[] => {
     workspace.write('score.machine.ts', source);
     const result = run(workspace, { lockPath: workspace.path('decoraft.lock.json'), repairsMigration });
     expect(result.problems).toEqual([]);
@@ -76,6 +77,10 @@ test('a migration builds its indexes once, and again after a repair', { tags: 's
     release(result);
     return names;
   };
+}
+
+test('a migration builds its indexes once, and again after a repair', { tags: 'slow' }, () => {
+  const listBuilds = createBuildLister();
   const plain = createSource('Score', '');
   const migrating = createSource('Score', migrate('{ points: 2 }') + MIGRATE_ROWS);
   const both = ['Score.ranking', 'Score.games.byScore'];
@@ -87,6 +92,16 @@ test('a migration builds its indexes once, and again after a repair', { tags: 's
     .replace('private games', "@field({ was: 'games' }) private matches");
   expect(listBuilds(renamed)).toEqual([]);
   expect(listBuilds(renamed.replace('@index', '@index({ unique: true })'))).toEqual(['Score.ranking']);
+});
+
+test('a repair that fills a new table names its index', { tags: 'slow' }, () => {
+  const listBuilds = createBuildLister();
+  listBuilds(createSource('Score', ''));
+  listBuilds(createSource('Score', migrate("{ label: 'new' }")));
+  const added =
+    'private names = table<number, string>({ indexes: { once: { key: (name) => name, unique: true } } });';
+  const filling = migrate('{ names: new Map(old.tags.entries()) } as State2');
+  expect(listBuilds(createSource('Score', added + filling), true)).toContain('Score.names.once');
 });
 
 test('an index only reads the state, and returns an entry', () => {

@@ -94,14 +94,16 @@ export function listIndexBuilds(older: LockedMachine, now: LockedMachine): reado
       [INDEX_PART, UNIQUE_PART, COUNT_PART].some((part) => before[part + name] !== after[part + name]) ||
       isLocalIndex(older, name) !== isLocalIndex(now, name),
   );
-  const steps = now.code.migrations?.slice(older.version - 1) ?? [];
+  const { migrations = [] } = now.code;
+  const steps = migrations.slice(older.version - 1);
+  const isRepair = steps.length === 0 && before['migration'] !== after['migration'];
   const ownNames = Object.fromEntries(listTables(older).map((name) => [name, name]));
   const formerNames = new Map(Object.entries(steps.reduce(carryFields<string>, ownNames)));
   const ofTables = listTables(now).flatMap((table) => {
     const was = formerNames.get(table);
     const needsBuild = (name: string): boolean =>
       was === undefined
-        ? findLastConversion(table, steps) >= 0
+        ? findLastConversion(table, isRepair ? migrations : steps) >= 0
         : before[toTableIndexPart(was, name)] !== after[toTableIndexPart(table, name)];
     return listNames(after, toTableIndexPart(table, ''))
       .filter(needsBuild)

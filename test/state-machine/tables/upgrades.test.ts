@@ -307,6 +307,33 @@ describe('duplicates in a Map that moves into a table', () => {
     expect(() => log.run(({ prices }) => prices.set(3, 6))).toThrow('AlreadyExists');
   });
 
+  it('block a repaired migration that adds the table', () => {
+    class Failing extends InHeap {
+      override migrate({ prices }: InHeap): object {
+        if (prices.size > 0) throw new Error('a bug');
+        return {};
+      }
+    }
+    class Filling extends InHeap {
+      offers = table<number, number, 'once'>({ indexes: { once: { key: (price) => price, unique: true } } });
+
+      override migrate({ prices }: InHeap): object {
+        return { offers: prices };
+      }
+    }
+    defineMigration(define(Failing), InHeap, {}, { migration: 'failing' });
+    defineRelease(define(Filling, 'offers'), Failing, { migration: 'repaired' });
+    const log = new TableLog<Any>(() => entities(InHeap));
+    log.key = 'z';
+    log.run(fill);
+    for (const type of [Failing, Filling]) {
+      log.restart(() => entities<Scripted>(type));
+      log.activate();
+      log.settle();
+    }
+    expect(listProblems(log)).toEqual(['row 1, row 2 of "z" have the same key']);
+  });
+
   it('fail the migration of a single machine, unless their keys are null', () => {
     const log = new TableLog<Any>(() => new InHeap());
     log.run(fill);

@@ -73,6 +73,13 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'needsCheck = false',
   },
   {
+    name: 'indexes: a repaired migration moves duplicates into a table',
+    test: 'test/state-machine/tables/upgrades.test.ts',
+    file: 'packages/decoraft/src/state-machine/store/tables/table-indexes.ts',
+    find: 'mayBeRepair ||',
+    replace: '',
+  },
+  {
     name: 'indexes: a single machine moves duplicates into a table',
     test: 'test/state-machine/tables/upgrades.test.ts',
     file: 'packages/decoraft/src/state-machine/replica/upgrades.ts',

@@ -47,7 +47,10 @@ export function listCheckedIndexes(store: MachineStore): readonly CheckedIndex[]
   if (!machine) return [];
   const { runnable } = machine;
   const steps = store.machine.getMigrations(store.machine.active.table, runnable);
-  const mayFillTables = steps.some(({ converter }) => converter?.instance.migrate !== undefined);
+  // `release --repair` adds no step. Its method may still fill a new table, for the entities that await that migration.
+  const mayBeRepair = hashMigrations(runnable) !== hashMigrations(store.machine.active);
+  const mayFillTables =
+    mayBeRepair || steps.some(({ converter }) => converter?.instance.migrate !== undefined);
   const activeNames = mapActiveNames(store, runnable);
   return runnable.tables.flatMap((table) => {
     // An existing table counts too: an entity may still await the earlier migration that fills it.
@@ -64,6 +67,9 @@ export function listCheckedIndexes(store: MachineStore): readonly CheckedIndex[]
       });
   });
 }
+
+const hashMigrations = ({ table }: RegisteredMachine): string | undefined =>
+  table.code?.fingerprint['migration'];
 
 /** Returns the active names of the tables that a staged class keeps, by their names in that class. */
 function mapActiveNames(store: MachineStore, runnable: RegisteredMachine): Readonly<Record<string, string>> {
