@@ -25,6 +25,8 @@ export const erasures: Feature = {
         const { proposer } = groupStatus.node!;
         stage.operator.request(stage.cluster.node(id)!, 'erase', async () => {
           const { index, outcome } = await proposer.proposeOwn(createErasure('dossiers', key));
+          // A frozen part refuses the entry without an effect, and `ClusterAdmin` would repeat it.
+          if (outcome.kind === 'error' && outcome.message.includes('changes no data until')) return;
           check(outcome.kind === 'value', 'erasures-apply', `the erasure of ${key} has failed`);
           if (replica.split.holdsPartition(key)) erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
           note();
