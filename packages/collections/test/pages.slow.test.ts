@@ -24,7 +24,7 @@ const node = await startNode({
 });
 afterAll(() => node.close());
 
-/** The test of the starter switches real releases. */
+/** The stack `react-page` switches real releases. */
 let activeRelease = 1;
 let builtMs = 0;
 
