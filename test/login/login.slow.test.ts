@@ -102,6 +102,35 @@ it('ends the oldest login of a user who has too many, and stores only the start 
   await expectLockedOut(page);
 });
 
+it('refuses a sign-in whose password has changed while it was verified', async () => {
+  const { headers } = await signUp(auth, 'ida');
+  const { password } = getCredentials('ida');
+  const body = { currentPassword: password, newPassword: 'battery staple', revokeOtherSessions: true };
+  const thief = createAuth(cluster, { beforeVerify: () => auth.api.changePassword({ headers, body }) });
+  await expect(thief.api.signInEmail({ body: getCredentials('ida') })).rejects.toThrow(
+    'password has changed',
+  );
+  await auth.api.signInEmail({ body: { ...getCredentials('ida'), password: body.newPassword } });
+});
+
+it('leaves a new member no second invitation, and no second membership', async () => {
+  const { headers, id: inviterId, organizationId } = await createOwner('jo');
+  const guest = await signUp(auth, 'kim');
+  const body = { organizationId, email: getCredentials('kim').email, role: 'member' } as const;
+  const { expiresAt, id } = await auth.api.createInvitation({ headers, body });
+  // Two requests at the same moment can both create one.
+  const { adapter } = await auth.$context;
+  const data = { ...body, expiresAt, inviterId, status: 'pending' };
+  await adapter.create({ model: 'invitation', data });
+
+  await auth.api.acceptInvitation({ headers: guest.headers, body: { invitationId: id } });
+  expect(await auth.api.listInvitations({ headers, query: { organizationId } })).toMatchObject([
+    { id, status: 'accepted' },
+  ]);
+  const member = { organizationId, userId: guest.id, role: 'owner', createdAt: new Date() };
+  await expect(adapter.create({ model: 'member', data: member })).rejects.toThrow('unique constraint');
+});
+
 it('gives no token to a session that a plug-in has made up, as the one for API keys does', async () => {
   const { headers } = await signUp(auth, 'hal');
   const login = (await auth.api.getSession({ headers }))!;
@@ -142,6 +171,12 @@ it.each([
     expect(await auth.api.listInvitations({ headers, query: { organizationId } })).toHaveLength(
       Number(isValid),
     );
+    // A promotion does not bring it back.
+    if (change === 'member' || change === 'admin')
+      await auth.api.updateMemberRole({
+        headers,
+        body: { memberId: member.id, organizationId, role: 'owner' },
+      });
     const accepting = auth.api.acceptInvitation({ headers: invitee.headers, body: { invitationId: id } });
     expect(await accepting.then(() => 'joined', String)).toMatch(isValid ? 'joined' : 'Invitation not found');
   },

@@ -41,7 +41,7 @@ async function logIn(name: string, method: 'signUpEmail' | 'signInEmail') {
   return { cookie: toRequestHeaders(headers).get('cookie')! };
 }
 
-it('lets addresses take turns, and counts an IPv6 network as one', async () => {
+it('lets an occasional address pass a flood, and counts an IPv6 network as one', async () => {
   const { finish, send, started } = createRoute(queueByAddress);
   const flood = Array.from({ length: 22 }, (_, at) => send('eve', from(`2001:db8::${at + 1}`)));
   expect(await flood.at(-1)).toBe(429);

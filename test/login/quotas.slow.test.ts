@@ -60,6 +60,10 @@ it('stops sign-ups while half of the sessions are taken', async () => {
   await signUp(auth, 'ada');
   const connectUser = async (id: string) => cluster.connect({ token: await cluster.createToken(id, 'user') });
   const pages = await Promise.all(['1', '2', '3', '4', '5'].map(connectUser));
+  // The leader only proposes its limits after its start.
+  await expect
+    .poll(async () => (await pages[0]!.client.info()).sessions?.limit, { timeout: 10_000 })
+    .toBe(10);
   for (const { vault } of pages) await vault.write('key', 'opens a session');
   await expect(signUp(auth, 'bob')).rejects.toMatchObject(TOO_MANY);
   await auth.api.signInEmail({ body: getCredentials('ada') });

@@ -8,10 +8,15 @@ const PASSWORD = 'correct horse';
 interface AuthOptions {
   /** Runs in each sign-up, between its search for the address and its commit. */
   readonly beforeHash?: () => Promise<unknown>;
+  /** Runs in each sign-in, after it has read the hash. */
+  readonly beforeVerify?: () => Promise<unknown>;
   readonly plugin?: BetterAuthPlugin;
 }
 
-export function createAuth(cluster: Cluster, { beforeHash, plugin = { id: 'none' } }: AuthOptions = {}) {
+export function createAuth(
+  cluster: Cluster,
+  { beforeHash, beforeVerify, plugin = { id: 'none' } }: AuthOptions = {},
+) {
   return betterAuth({
     baseURL: 'http://127.0.0.1',
     secret: 'a2c7e1f04b9d4e6fa8b35c0d7e19f246-only-for-tests',
@@ -25,7 +30,10 @@ export function createAuth(cluster: Cluster, { beforeHash, plugin = { id: 'none'
           await beforeHash?.();
           return `hashed ${password}`;
         },
-        verify: async ({ hash, password }) => hash === `hashed ${password}`,
+        async verify({ hash, password }) {
+          await beforeVerify?.();
+          return hash === `hashed ${password}`;
+        },
       },
     },
     session: { cookieCache: { enabled: true } },

@@ -22,8 +22,8 @@ const USER_CACHE_MS = 60_000;
 type Handler<Request, Response> = (request: Request, response: Response) => Promise<unknown>;
 
 /**
- * For the routes that need no login, such as those that check a password. Runs one request at a time, and the addresses
- * take turns. Each call of this function makes a queue of its own, so a flood of sign-ups need not delay the logins.
+ * For the routes that need no login, such as those that check a password. Runs one request at a time, and the address
+ * with the fewest recent requests goes first. Each call of this function makes a queue of its own, so a flood of sign-ups need not delay the logins.
  *
  * A request receives the status 429 if it has waited for ten seconds, or if 20 others of its address are waiting.
  *
@@ -43,8 +43,8 @@ export function queueByAddress<Request extends IncomingMessage, Response extends
 }
 
 /**
- * For the routes that need a login. Like {@link queueByAddress}, but the users take turns, whatever the number of their
- * logins and addresses. Up to eight users have one running request each.
+ * For the routes that need a login. Like {@link queueByAddress}, but it counts the requests of each user, whatever the
+ * number of her logins and addresses. Up to eight users have one running request each.
  *
  * A request without the cookie of a stored session receives the status 401 at once.
  */

@@ -11,8 +11,9 @@ import { type CallOptions, type Cluster, DecoraftError } from 'decoraft/client';
 import type { Read } from '../store/auth-store.machine.js';
 import { DUPLICATE } from '../store/constraints.js';
 import { AuthStoreClient } from '../store/generated/auth-store.client.js';
-import type { Condition, Fields, Query, Write } from '../store/records.js';
+import { applyChange, type Condition, type Fields, type Query, type Write } from '../store/records.js';
 import type { Cursor, Page } from '../store/search.js';
+import { listPasswordReads, notePage } from './password-reads.js';
 
 const SIGN_UPS = 'better-auth:sign-ups';
 const VISITORS = 'better-auth:visitors';
@@ -29,8 +30,10 @@ export class ChargedStore {
     this.#store = new AuthStoreClient(cluster, 'authStore').with(options);
   }
 
-  find(query: Query, cursor: Cursor | undefined): Promise<Page> {
-    return this.#call(findRequester(), (store) => store.find(query, cursor));
+  async find(query: Query, cursor: Cursor | undefined): Promise<Page> {
+    const page = await this.#call(findRequester(), (store) => store.find(query, cursor));
+    notePage(query, cursor, page);
+    return page;
   }
 
   count(model: string, where: Condition[]): Promise<number | undefined> {
@@ -41,12 +44,17 @@ export class ChargedStore {
     return this.#call(findRequester(), (store) => store.isCurrent(reads));
   }
 
-  write(writes: Write[]): Promise<Fields[]> {
-    return this.#call(findPayer(writes), (store) => store.write(writes));
+  async write(writes: Write[]): Promise<Fields[]> {
+    if (listPasswordReads(writes).length === 0)
+      return this.#call(findPayer(writes), (store) => store.write(writes));
+    // Only the creation of a session gets here.
+    if (!(await this.commit([], writes))) throw createChangedPasswordError();
+    return writes.map(({ change }) => applyChange({}, change));
   }
 
-  commit(reads: Read[], writes: Write[]): Promise<boolean> {
-    return this.#call(findPayer(writes), (store) => store.commit(reads, writes));
+  async commit(reads: Read[], writes: Write[]): Promise<boolean> {
+    const allReads = [...reads, ...listPasswordReads(writes)];
+    return this.#call(findPayer(writes), (store) => store.commit(allReads, writes));
   }
 
   removeOlder(model: string, condition: Condition): Promise<void> {
@@ -72,7 +80,7 @@ export class ChargedStore {
   }
 
   async #checkSessions(): Promise<void> {
-    const { limit, open } = (await this.#cluster.info()).sessions;
+    const { limit, open } = (await this.#cluster.info()).sessions!;
     if (open < limit * MAX_SESSIONS_SHARE) return;
     const error = new DecoraftError(
       'Overloaded',
@@ -99,6 +107,10 @@ function findPayer(writes: readonly Write[]): string | undefined {
   if (created.includes('user')) return SIGN_UPS;
   // The store limits the sessions of each user by itself.
   return created.some((model) => model !== 'session') ? VISITORS : undefined;
+}
+
+function createChangedPasswordError(): Error {
+  return new APIError('UNAUTHORIZED', { message: 'The password has changed. Please log in again.' });
 }
 
 function translateError(error: Error, payer: string | undefined): Error {

@@ -40,6 +40,8 @@ export class ModelMapping {
   constructor(schema: BetterAuthDBSchema, name: string, options: BetterAuthOptions) {
     const { fields, indexes = [] } = schema[name]!;
     const unique = indexes.filter((index) => index.unique).map((index) => [...index.fields]);
+    // Better Auth would let a user join twice, and then remove only one of her memberships.
+    if (name === 'member' && 'organizationId' in fields) unique.push(['organizationId', 'userId']);
     const references: Reference[] = [];
     for (const [field, attributes] of Object.entries(fields)) {
       this.#fieldsByColumn.set(attributes.fieldName || field, field);

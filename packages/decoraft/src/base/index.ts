@@ -131,6 +131,7 @@ export {
   getAccountHolder,
   getActor,
   hasAttribution,
+  toHolder,
   toSharedAccount,
   withAttribution,
   withoutQuotas,

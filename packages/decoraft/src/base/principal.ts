@@ -78,6 +78,12 @@ export const toSharedAccount = (user: string): string => SHARED_ACCOUNT + user;
 export const getAccountHolder = (id: string): string =>
   id.startsWith(SHARED_ACCOUNT) ? id.slice(SHARED_ACCOUNT.length) : id;
 
+/** Returns the user of a shared account, and any other principal as it is. The role of a backend is not hers. */
+export function toHolder({ id, roles }: Principal): Principal {
+  const holder = getAccountHolder(id);
+  return { id: holder, roles: holder === id ? roles : roles.filter((role) => role !== BACKEND_ROLE) };
+}
+
 export const getActor = (principal: LoggedPrincipal | undefined): string | undefined =>
   principal?.actor ?? principal?.id;
 

@@ -117,11 +117,11 @@ export interface ClusterInfo {
   /** The highest index in the node's log; above `commitIndex` while entries await a majority. */
   readonly lastIndex: number;
   readonly members: readonly MemberInfo[];
-  /** The number of sessions that all clients have in the group, and the group's limit `sessions`. */
-  readonly sessions: { readonly open: number; readonly limit: number };
+  /** The number of sessions that all clients have in the group, and its limit `sessions`; `undefined` for a visitor. */
+  readonly sessions: { readonly open: number; readonly limit: number } | undefined;
   /** The numbers of the releases that the group runs, by machine name; empty if none. */
   readonly releases: Readonly<Record<string, number>>;
-  /** The same numbers by the name of each project or package. */
+  /** The same numbers by the name of each project or package; empty for a visitor. */
   readonly applications: Readonly<Record<string, number>>;
   /** The versions of the machines' states, which only migrations raise. */
   readonly versions: Readonly<Record<string, number>>;
@@ -858,15 +858,9 @@ function createRequest(
   return { kind, target: machine, method: name, args, options };
 }
 
-/** A visitor receives neither `applications` nor `waiting`. */
-function toClusterInfo({
-  applications = [],
-  id,
-  machines,
-  members,
-  waiting = [],
-  ...info
-}: GroupInfo): ClusterInfo {
+/** A visitor receives no `applications`, `sessions` or `waiting`. */
+function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupInfo): ClusterInfo {
+  const { applications = [] }: Partial<GroupInfo> = info;
   const { appliedIndex, commitIndex, lastIndex, leader, sessions, term } = info;
   const roles = members.map((member) => ({ ...member, role: getRole(member, leader) }));
   const versions = Object.fromEntries(machines.map(({ name, version }) => [name, version]));

@@ -175,10 +175,17 @@ export const LOGINS: readonly Mutation[] = [
     replace: 'if (this.#check(page) || true) return;',
   },
   {
-    name: 'login: one address keeps its turn',
+    name: 'login: a flood goes before an occasional request',
     test: 'test/login/queues.test.ts',
     file: `${SOURCES}/fair-queue.ts`,
-    find: 'if (own && this.#waiting.delete(caller)) this.#waiting.set(caller, own);',
+    find: 'this.#countRequest(caller);',
     replace: '',
+  },
+  {
+    name: 'login: a sign-in outlasts a reset of its password',
+    test: 'test/login/login.slow.test.ts',
+    file: `${SOURCES}/adapter/password-reads.ts`,
+    find: 'read && logsIn ? [read] : []',
+    replace: '[]',
   },
 ];

@@ -239,7 +239,6 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
-      sessions: { open: node.replica.sessions.size, limit: node.replica.limits.current.sessions },
       machines: node.replica.machines.activations.listed.map(({ machine, name, version }) => ({
         name,
         version,
@@ -254,6 +253,7 @@ export class GroupService implements Service {
     const node = getStartedNode(this.#host);
     return {
       ...this.#getPublicInfo(),
+      sessions: { open: node.replica.sessions.size, limit: node.replica.limits.current.sessions },
       applications: node.replica.upgrades
         .listReleases()
         .map((each) =>

@@ -16,10 +16,10 @@ import {
   type CallName,
   createRefusal,
   DecoraftError,
-  getAccountHolder,
   getErrorMessageWithoutCode,
   InputLimit,
   limitInput,
+  toHolder,
 } from '../../base/index.js';
 import { type Metadata, NO_METADATA } from '../channel.js';
 import { type RpcLimits, toSharedLimits } from '../limits.js';
@@ -139,8 +139,8 @@ export class IdentifiedConnection {
   }
 
   /** Checks the user that this backend has named, like `Authenticator.findRevocation`. */
-  findRevocation({ principal: { id, roles } }: AuthenticatedCaller): DecoraftError | undefined {
-    return this.#gate.authenticator!.findRevocation({ id: getAccountHolder(id), roles });
+  findRevocation({ principal }: AuthenticatedCaller): DecoraftError | undefined {
+    return this.#gate.authenticator!.findRevocation(toHolder(principal));
   }
 
   /** Finds an API key that was deleted, or has lost a role. */

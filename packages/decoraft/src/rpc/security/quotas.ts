@@ -25,7 +25,6 @@ import {
   createChildLogger,
   createRefusal,
   findExcess,
-  getAccountHolder,
   getErrorMessage,
   is,
   isVisitor,
@@ -38,6 +37,7 @@ import {
   sleep,
   type StoredQuotas,
   ThrottledLogger,
+  toHolder,
 } from '../../base/index.js';
 import { defaultLimits } from '../limits.js';
 import type { Overrun } from '../overruns.js';
@@ -499,12 +499,6 @@ function createCpuReader(clock: Clock): (nowMs: number) => number {
     cpuMs = clock.cpuMs?.() ?? nowMs;
     return cpuMs;
   };
-}
-
-/** Returns the user of a shared account. If a backend has named her, its role is not hers. */
-function toHolder({ id, roles }: Principal): Principal {
-  const holder = getAccountHolder(id);
-  return { id: holder, roles: holder === id ? roles : roles.filter((role) => role !== BACKEND_ROLE) };
 }
 
 const isBackend = (principal: Principal): boolean => toHolder(principal).roles.includes(BACKEND_ROLE);
