@@ -31,7 +31,8 @@ import { createRequire } from 'node:module';
 import { setImmediate } from 'node:timers/promises';
 import { Counter } from './examples/counter/dist/generated/operations.js';
 
-const types = [Counter, ...Object.values(collections)].filter((type) => StateMachine.isPrototypeOf(type));
+const { Pages, ...withoutTables } = collections;
+const types = [Counter, ...Object.values(withoutTables)].filter((type) => StateMachine.isPrototypeOf(type));
 if (types.length < 5) throw new Error('the collections are missing');
 for (const more of [{}, {}, { many: entities(Counter) }]) {
   const machines = { ...Object.fromEntries(types.map((type) => [type.name, new type()])), ...more };

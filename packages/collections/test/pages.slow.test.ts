@@ -1,4 +1,4 @@
-import { connect } from 'decoraft/client';
+import { connect, DecoraftError } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import express from 'express';
@@ -11,9 +11,10 @@ import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
 import { freePeers } from '../../../test/support/node-process.js';
 import { Pages } from '../src/index.js';
+import { PagesClient } from '../src/pages/generated/pages.client.js';
 import { servePage } from '../src/pages/serve-page.js';
 
-const machines = { shop: new Pages(), blog: new Pages() };
+const machines = { shop: new Pages(), blog: new Pages(), wiki: new Pages() };
 const logger = { log: () => undefined };
 const node = await startNode({
   id: 'a',
@@ -43,7 +44,7 @@ function build(name: string, release: number, script: string | Buffer = name.rep
 }
 
 async function startServer(machine: string, folder: string) {
-  const cluster = await connect([node.address]);
+  const cluster = await connect([node.address], { logger });
   onTestFinished(() => cluster.close());
   const info = await cluster.info();
   vi.spyOn(cluster, 'info').mockImplementation(async () => ({
@@ -100,6 +101,18 @@ it('serves the routes of the page, and lets browsers cache its files', async () 
   expect(headers.get('cache-control')).toBe('no-cache');
   const conditional = { 'if-none-match': headers.get('etag')!, 'cache-control': 'max-age=0' };
   expect((await request('/', { headers: conditional })).status).toBe(304);
+});
+
+it('serves the stored page while its own upload fails, and tries that again', async () => {
+  await startServer('wiki', build('stored', 1));
+  const addChunk = vi
+    .spyOn(PagesClient.prototype, 'addChunk')
+    .mockRejectedValue(new DecoraftError('NoSpace', 'full'));
+  onTestFinished(() => addChunk.mockRestore());
+  const { read } = await startServer('wiki', build('newer', 1));
+  expect(await read()).toBe('stored');
+  addChunk.mockResolvedValue().mockClear();
+  await expect.poll(() => addChunk.mock.calls.length, { timeout: 10_000 }).toBeGreaterThan(0);
 });
 
 it('refuses a folder that the plugin has not built', async () => {

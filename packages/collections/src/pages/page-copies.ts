@@ -11,7 +11,7 @@ type Files = ReadonlyMap<string, PageFile>;
 /** One server's copies of the builds in the cluster. It also adds the server's own build there. */
 export class PageCopies {
   /** The files of the build that fits the active release. */
-  served: Files = new Map();
+  served: Files;
   /** Resolves when the next refresh has ended, also if it has failed. */
   refreshed: Promise<void> = Promise.resolve();
   readonly #cluster: Cluster;
@@ -19,21 +19,28 @@ export class PageCopies {
   readonly #own: Archive | undefined;
   /** By the IDs of the builds. */
   #copies = new Map<string, Files>();
+  /** The same problem is only logged once, although each refresh meets it. */
+  #lastProblem: string | undefined;
 
   constructor(cluster: Cluster, machine: string, own: Archive | undefined) {
     this.#cluster = cluster;
     this.#pages = new PagesClient(cluster, machine);
     this.#own = own;
+    // Until the cluster has a page, the server's own is better than none.
+    this.served = own ? unpackFiles(own.chunks) : new Map();
   }
 
   /** Looks in all builds. The name of an asset has a hash of its content, so any build may provide it. */
   findAsset(path: string): PageFile | undefined {
-    return [...this.#copies.values()].find((files) => files.has(path))?.get(path);
+    return [this.served, ...this.#copies.values()].find((files) => files.has(path))?.get(path);
   }
 
-  /** Rejects if the first refresh fails. Later ones repeat until the connection is closed. */
+  /** Refreshes until the connection is closed. Rejects only for a wrong set-up, because a node may share the process. */
   async start(): Promise<void> {
-    await this.#refresh();
+    await this.#refresh().catch((error: DecoraftError) => {
+      if (error.code === 'NotFound' || error.code === 'PermissionDenied') throw error;
+      this.#warn(error);
+    });
     void this.#keepRefreshing();
   }
 
@@ -41,18 +48,29 @@ export class PageCopies {
     while (this.#cluster.status !== 'closed') {
       this.refreshed = sleep(REFRESH_MS, undefined, { ref: false })
         .then(() => this.#refresh())
-        .catch((error: DecoraftError) => {
-          if (error.code !== 'Cancelled') this.#cluster.warn('could not update the page', error);
-        });
+        .catch((error: DecoraftError) => this.#warn(error));
       await this.refreshed;
     }
+  }
+
+  #warn(error: DecoraftError): void {
+    if (error.code !== 'Cancelled' && error.code !== this.#lastProblem)
+      this.#cluster.warn('could not update the page', error);
+    this.#lastProblem = error.code;
   }
 
   async #refresh(): Promise<void> {
     const { applications } = await this.#cluster.info();
     const getActiveRelease = ({ application }: PageBuild): number => applications[application] ?? 0;
-    if (this.#own) await this.#upload(this.#own, getActiveRelease(this.#own.build));
+    try {
+      if (this.#own) await this.#upload(this.#own, getActiveRelease(this.#own.build));
+    } finally {
+      await this.#updateCopies(getActiveRelease);
+    }
+    this.#lastProblem = undefined;
+  }
 
+  async #updateCopies(getActiveRelease: (build: PageBuild) => number): Promise<void> {
     const builds = await this.#pages.listBuilds();
     const copies = new Map<string, Files>();
     for (const build of builds) {

@@ -43,7 +43,7 @@ type Middleware = (request: Request, response: Response, next: () => void) => Pr
  * @param folder The output of `vite build` with the plugin of `@decoraft/cli/vite`, up to about 12 MiB when compressed.
  *   If it does not exist, as in development, the server adds no page.
  * @throws DecoraftError `InvalidArgument` for a folder that is too large or was built without the plugin; `NotFound` if
- *   the nodes lack the machine; `Unavailable` if the folder is new to a cluster that has no majority.
+ *   the nodes lack the machine; `PermissionDenied`. Other failures are logged, and the server tries again.
  */
 export async function servePage(cluster: Cluster, machine: string, folder: string): Promise<Middleware> {
   const copies = new PageCopies(cluster, machine, existsSync(folder) ? packFolder(folder) : undefined);
