@@ -254,6 +254,25 @@ attack('guide/login.md: Handbook', 'only an owner writes, and only members read'
   expect(handbooks.get('red').read).toThrow(DENIED);
 });
 
+attack(
+  'guide/login.md: Talk',
+  'only a current admin announces, and a visitor sees the upcoming talks',
+  () => {
+    const talks: Printed = testMachine(entities(printed.Talk), { receivers: authMachines });
+    const announce = (key: string) => talks.get(key).announce(key, talks.$time + 1_000);
+    talks.$principal = user('eve', 'admin');
+    testAuth(talks).setRecord('user', 'eve', { role: 'admin' });
+    announce('raft');
+    testAuth(talks).setRecord('user', 'eve', { role: 'user' });
+    expect(() => announce('spam')).toThrow(DENIED);
+
+    talks.$principal = user('decoraft:visitor');
+    expect(talks.upcoming({ limit: 9 }).items).toMatchObject([{ value: 'raft' }]);
+    talks.$advance(1_000);
+    expect(talks.upcoming({ limit: 9 }).items).toEqual([]);
+  },
+);
+
 attack('guide/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
   const counter = open(new printed.Counter());
   for (const call of [() => counter.add(1), counter.current, counter.onChanged]) expect(call).toThrow(DENIED);

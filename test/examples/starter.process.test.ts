@@ -84,7 +84,8 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   const readAsVisitor = async () => {
     const visitor = await connect([`${url.replace('http', 'ws')}/db`]);
     const query = { machine: 'teams', name: 'publicTasks', operation: stableHash('publicTasks') };
-    return visitor.query({ ...query, args: [blueId, { limit: 9 }] }).finally(() => visitor.close());
+    onTestFinished(() => visitor.close());
+    return visitor.query({ ...query, args: [blueId, { limit: 9 }] });
   };
   await expect(readAsVisitor()).rejects.toThrow('This list is private.');
   await expect(callAsAda('teams', 'share', blueId, true)).rejects.toThrow('PermissionDenied');
@@ -93,6 +94,13 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
 
   expect((await eve('organization/create', { name: 'x'.repeat(5_000), slug: 'x' })).status).toBe(413);
   expect((await eve('get-session', undefined, { 'user-agent': 'x'.repeat(9_000) })).status).toBe(431);
+  const longName = { name: 'x'.repeat(1_000), email: 'long@example.org', password: 'long enough' };
+  expect((await eve('sign-up/email', longName)).status).toBe(400);
+  const admin = { ...longName, name: 'Admin', role: 'admin' };
+  expect(await (await eve('sign-up/email', admin)).text()).not.toContain('"role":"admin"');
+  expect(await (await eve('get-session')).json()).toMatchObject({ user: { role: 'user' } });
+  expect((await grace('sign-out', {})).status).toBe(200);
+  expect((await grace('../token', {})).status).toBe(401);
   expect((await eve('list-sessions')).status).toBe(404);
   const detour = { 'x-forwarded-proto': 'http://host/api/auth/list-sessions?' };
   expect(await (await eve('get-session', undefined, detour)).json()).toHaveProperty('user');
@@ -107,6 +115,7 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
     200,
   );
   expect((await eve('../token', {})).status).toBe(401);
+  expect((await alan('reset-password', { token: tokens[1], newPassword: 'the old link' })).status).toBe(400);
   expect((await alan('sign-in/email', { email: 'eve@example.org', password: 'a new password' })).status).toBe(
     200,
   );

@@ -47,9 +47,9 @@ export class Team extends StateMachine {
     return this.isPublic;
   }
 
-  /** One page is enough: see `membershipLimit` in `server/auth.ts`. */
+  /** One page is enough, even if simultaneous requests have exceeded `membershipLimit` of `server/auth.ts`. */
   @qry members() {
-    return listMembers(this.key, { limit: 100 }).items.map(({ id, userId, roles }) => ({
+    return listMembers(this.key, { limit: 200 }).items.map(({ id, userId, roles }) => ({
       id,
       name: getUser(userId)?.name ?? 'Deleted user',
       isOwner: roles.includes('owner'),

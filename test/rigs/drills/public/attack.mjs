@@ -18,7 +18,11 @@ const VISITOR_CALLS = {
   page: (caller) => caller.send(choose(['/', '/reset', '/decoraft-page.json'])),
   asset: (caller) => caller.send(choose([script, `/assets/${randomUUID()}.js`])),
   'sign up': (caller) =>
-    caller.send('/api/auth/sign-up/email', { email: drawEmail(), name: LONG, password: PASSWORD }, ''),
+    caller.send(
+      '/api/auth/sign-up/email',
+      { email: drawEmail(), name: LONG.slice(0, 300), password: PASSWORD },
+      '',
+    ),
   'guess a password': (caller) => caller.auth('sign-in/email', { email: victim, password: randomUUID() }),
   'request a reset': (caller) => caller.auth('request-password-reset', { email: victim }),
   'guess a reset': (caller) => caller.auth('reset-password', { token: randomUUID(), newPassword: PASSWORD }),

@@ -55,7 +55,7 @@ export class Caller {
     });
     const bytes = await buffer(response);
     const { statusCode: code } = response;
-    if (code !== 200) throw Object.assign(new Error(`${path}: ${code} ${bytes}`), { code });
+    if (code !== 200) throw Object.assign(new Error(`${path}: ${code} ${bytes.toString()}`), { code });
     this.cookie = response.headers['set-cookie']?.[0].split(';')[0] ?? this.cookie;
     return bytes;
   }

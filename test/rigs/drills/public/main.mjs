@@ -109,15 +109,15 @@ async function startServers(smtpUrl) {
 /** A mail server that accepts all commands of SMTP (RFC 5321), and counts the links in its mails. */
 async function startMailbox(context) {
   const mailbox = { count: 0, url: '' };
-  const server = createServer(async (socket) => {
+  const server = createServer((socket) => {
     let isInBody = false;
     socket.write('220 ready\r\n');
-    for await (const line of createInterface(socket)) {
+    createInterface(socket).on('line', (line) => {
       if (line.includes('/reset#')) mailbox.count += 1;
-      if (isInBody && line !== '.') continue;
+      if (isInBody && line !== '.') return;
       isInBody = line === 'DATA';
       socket.write(isInBody ? '354 continue\r\n' : '250 ok\r\n');
-    }
+    });
   }).listen(0, '127.0.0.1');
   context.after(() => server.close());
   await once(server, 'listening');

@@ -226,8 +226,8 @@ export const USERS: readonly Mutation[] = [
     name: 'starter: every route of a team is open',
     test: 'test/examples/starter.process.test.ts',
     file: 'packages/cli/templates-react/src/server/web.ts',
-    find: 'api.all(userPaths,',
-    replace: "api.all([...userPaths, '/auth/organization/*path'],",
+    find: 'api.get(userPaths,',
+    replace: "api.get([...userPaths, '/auth/organization/*path'],",
   },
   {
     name: 'starter: a malformed upgrade reads the metrics',

@@ -35,7 +35,6 @@ void test('one command runs the starter with its login, and a saved machine reac
   const owner = await User.open(context, `${url}reset`);
   await owner.submit({ email: 'ada@example.org' });
   await owner.see('we have sent it a link');
-  await owner.page.send('Page.navigate', { url: 'about:blank' });
   await owner.page.send('Page.navigate', { url: (await vite.waitFor(/http:\S+\/reset#\w+/))[0] });
   await owner.submit({ password: 'another password' });
   await owner.see('Welcome back');

@@ -38,5 +38,7 @@ async function start() {
   }
 }
 
+// A browser does not load the page again for a link that only differs after #, such as that of a reset.
+addEventListener('hashchange', () => location.reload());
 reloadAfterRollback();
 await start();

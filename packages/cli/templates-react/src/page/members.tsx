@@ -50,7 +50,7 @@ function Share({ app, teamId }: { app: AppClient; teamId: string }) {
   const share = useCommand(team.share);
   return (
     <p className="share">
-      <button onClick={() => share.run(!isShared)}>
+      <button onClick={() => void share.run(!isShared)}>
         {isShared ? 'Make private' : 'Make the tasks public'}
       </button>
       {isShared && <a href={`/public/${teamId}`}>Public page</a>}

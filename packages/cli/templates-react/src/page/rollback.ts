@@ -4,10 +4,11 @@ const CHECK_MS = 5_000;
 export function reloadAfterRollback(): void {
   // Only a build has this element.
   const ownRelease = document.querySelector<HTMLMetaElement>('meta[name=decoraft-release]')?.content;
-  if (!ownRelease) return;
-  setInterval(async () => {
-    if (document.hidden) return;
-    const response = await fetch('/decoraft-page.json').catch(() => undefined);
-    if (response?.ok && (await response.json()).release < Number(ownRelease)) location.reload();
-  }, CHECK_MS);
+  if (ownRelease) setInterval(() => void checkRelease(Number(ownRelease)), CHECK_MS);
+}
+
+async function checkRelease(ownRelease: number): Promise<void> {
+  if (document.hidden) return;
+  const response = await fetch('/decoraft-page.json').catch(() => undefined);
+  if (response?.ok && (await response.json()).release < ownRelease) location.reload();
 }

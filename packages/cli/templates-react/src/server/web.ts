@@ -58,6 +58,8 @@ export async function startWebServer(options: Options): Promise<void> {
 
   // A proxy reuses an idle connection for up to ten minutes, and its request would fail if that closed earlier.
   const server = createServer({ keepAliveTimeout: 620_000, maxHeaderSize: 8_192 }, app);
+  // The node needs file descriptors too.
+  server.maxConnections = 20_000;
   // The node checks the origin and the token of each WebSocket. Without TLS, it only accepts them from 127.0.0.1.
   server.on('upgrade', (request, socket, head) => {
     // With its own path, a malformed upgrade could read the node's other routes, such as /metrics.
@@ -85,7 +87,8 @@ function createApi({ auth, origin, secret }: Options): express.Router {
   // Each of these has a queue of its own, so a flood of sign-ups does not delay the logins.
   for (const route of VISITOR_ROUTES) api.post(`/auth/${route}`, readBody, queueByAddress(auth, handleAuth));
   const userPaths = USER_ROUTES.map((route) => `/auth/${route}`);
-  api.all(userPaths, readBody, queueByUser(auth, handleAuth));
+  const handleUser = queueByUser(auth, handleAuth);
+  api.get(userPaths, handleUser).post(userPaths, readBody, handleUser);
 
   async function sendToken(request: Request, response: Response): Promise<void> {
     const token = await createLoginToken(auth, { headers: fromNodeHeaders(request.headers), secret });
