@@ -158,7 +158,7 @@ it('a bill that waits for a full shared account names a remedy that works', asyn
   await cluster.pass(10_000, 50);
   const selection = { state: 'waiting' } as const;
   expect(JSON.stringify(leader.replica.messages.list(selection))).toMatch(
-    /raise quotas.entities.*All shared timers.*--retry --waiting --all/,
+    /raise quotas.entities.*the shared timers.*--retry --waiting --all/,
   );
 
   quotaOfAda = 1_000;

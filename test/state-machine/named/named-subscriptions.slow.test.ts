@@ -324,6 +324,7 @@ describe('many subscriptions', () => {
     const [expected, view] = [replica.snapshot(), replica.view()];
     expect([...decodeSnapshotHead(expected.subarray(0, 10_000)).sections.keys()]).toEqual([
       'digest',
+      'cursors',
       'named subscriptions',
     ]);
     await cluster.during(subscribe(ledger, 'audit').delete());

@@ -454,7 +454,7 @@ describe('an invalid option', () => {
     ['clock', { clock: {} }],
     ['random', { random: 0.5 }],
     ['transport', { transport: 'ws' }],
-    ['connect: unknown option timeoutMs; use connectTimeoutMs, group', { timeoutMs: 5 }],
+    ['connect: unknown option timeoutMs; use allowVisitor, connectTimeoutMs', { timeoutMs: 5 }],
     ['connect: the options must be an object, got null', null],
   ])('of connect is rejected by name: %s', async (name, options) => {
     const error = await thrownBy(connect(['host-a:1'], options as ConnectOptions));
