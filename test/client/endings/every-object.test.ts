@@ -85,7 +85,7 @@ it('each public object of a client has a row', () => {
     .filter((declaration) => lasts.test(declaration))
     .map((declaration) => /^(?:abstract )?\w+ (\w+)/.exec(declaration)![1]!);
   const known = new Set([...Object.values(ROWS).flatMap(({ covers }) => covers), ...WITHOUT_STATE]);
-  // It reads the cluster anew twice a second, on a real clock. `pages.slow.test.ts` lets that fail.
+  // It reads the cluster twice a second, on a real clock. `pages.slow.test.ts` lets that fail.
   known.add('servePage');
   expect(names).toEqual(expect.arrayContaining(['Lock', 'HeldLock', 'Unsubscribe', 'useEvent']));
   expect(names.filter((name) => !known.has(name))).toEqual([]);

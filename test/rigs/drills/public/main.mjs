@@ -38,6 +38,7 @@ const ports = [3001, 3002, 3003].map((port) => deploy.port(port));
 void test('honest users and visitors keep working during an attack', async (context) => {
   const mailbox = await startMailbox(context);
   const servers = await startServers(mailbox.url);
+  context.after(() => Promise.all(servers.map((server) => server.kill('SIGKILL'))));
   const users = Array.from({ length: HONEST_USERS }, (_, at) => new Caller(ports, 1, at));
   const visitors = Array.from({ length: HONEST_VISITORS }, (_, at) => new Caller(ports, 2, at));
   context.after(() => Promise.all([...users, ...visitors].map((caller) => caller.close())));
@@ -85,6 +86,7 @@ void test('honest users and visitors keep working during an attack', async (cont
   console.log(
     `The servers have logged ${servers.map(({ output }) => output.split('\n').length).join(', ')} lines.`,
   );
+  if (attacked.failures.length > 0) console.log(servers[0].output);
   assert.deepEqual([...idle.failures, ...attacked.failures].slice(0, 10), []);
   assert.ok(diskAfter < MAX_DISK_MIB, `a node has ${diskAfter} MiB`);
   // Each server may have let one request pass at the same moment.
@@ -129,11 +131,14 @@ async function startMailbox(context) {
 async function measureHonestCalls({ ended, publicTeamId, users, visitors }) {
   const latencies = { command: [], query: [], login: [], visitor: [] };
   const failures = [];
+  const beginMs = performance.now();
   let hasEnded = false;
 
   async function record(kind, call) {
     const startMs = performance.now();
-    await call().catch((error) => failures.push(`${kind}: ${error.message}`));
+    await call().catch((error) =>
+      failures.push(`${kind} at ${Math.round(startMs - beginMs)} ms: ${error.message}`),
+    );
     latencies[kind].push(performance.now() - startMs);
     await pause(2 * THINK_MS * Math.random());
   }

@@ -16,7 +16,7 @@ const ADMIN = [ADMIN_ROLE];
 
 /**
  * The callers of each method of a group. Methods for all principals check each call of a machine, and the
- * owner of the session, themselves. Those for `anyone` must append nothing to the log.
+ * owner of the session, themselves. Methods for `anyone` must append nothing to the log.
  */
 const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Access>>> = {
   propose: 'authenticated',

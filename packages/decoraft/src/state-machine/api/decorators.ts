@@ -29,7 +29,7 @@ export interface RoleOptions {
 
 interface PublicOptions {
   /**
-   * If true, every user may call the query or list the index, and so may visitors, who have no token. That holds for
+   * If true, every user may call the query or list the index, and so may visitors without a token. That holds for
    * all keys: neither the `roles` nor the `access` of the class apply. Visitors also need the node's option `visitors`.
    *
    * For a visitor, `ref` reaches only other public queries and indexes. An override that is decorated again does not
