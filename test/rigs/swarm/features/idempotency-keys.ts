@@ -2,6 +2,9 @@ import { choose, integerBetween, type SimulatedNode } from 'decoraft/internal/te
 import { check, type Feature } from '../feature.js';
 import { KEYS } from '../wallets/wallet.machine.js';
 
+/** The simulator reads tokens as JSON. A world without authentication ignores them. */
+const TOKEN = JSON.stringify({ id: 'http', roles: ['decoraft:admin'] });
+
 /** Sends each command over HTTP several times, to any nodes. It runs once, and has one reply. */
 export const idempotencyKeys: Feature = {
   name: 'idempotency-keys',
@@ -42,7 +45,12 @@ function post({ api }: SimulatedNode, number: number) {
     method: 'POST',
     path: `/api/wallets/${KEYS[number % KEYS.length]}/add`,
     query: '',
-    headers: { host: 'localhost', 'content-type': 'application/json', 'idempotency-key': String(number) },
+    headers: {
+      host: 'localhost',
+      'content-type': 'application/json',
+      'idempotency-key': String(number),
+      authorization: `Bearer ${TOKEN}`,
+    },
     remoteAddress: '127.0.0.1',
     isEncrypted: true,
     certificate: undefined,
