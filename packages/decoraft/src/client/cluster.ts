@@ -860,7 +860,7 @@ function createRequest(
 
 /** A visitor receives no `applications`, `sessions` or `waiting`. */
 function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupInfo): ClusterInfo {
-  const { applications = [] }: Partial<GroupInfo> = info;
+  const applications = (info as Partial<GroupInfo>).applications ?? [];
   const { appliedIndex, commitIndex, lastIndex, leader, sessions, term } = info;
   const roles = members.map((member) => ({ ...member, role: getRole(member, leader) }));
   const versions = Object.fromEntries(machines.map(({ name, version }) => [name, version]));

@@ -84,7 +84,7 @@ describe('the check of progress', () => {
       const broken = cluster.nodes.slice(0, 2);
       for (const node of broken) cluster.hold(node, 'killed');
       await world.run(() => cluster.leader === undefined);
-      broken[0].repairEndMs = world.nowMs + 3_000;
+      for (const node of broken.slice(0, 1)) node.repairEndMs = world.nowMs + 3_000;
       world.after(3_000, 'mend', () => cluster.startAll());
       await expect(createProgress(script).checkMajority()).rejects.toThrow('there is no leader');
     }));
