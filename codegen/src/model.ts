@@ -143,7 +143,7 @@ export interface MigrateModel extends HookModel {
   readonly writes: readonly string[] | undefined;
   /** The tables that `migrateRows` converts; `undefined` unless an object literal names them. */
   readonly tables: readonly string[] | undefined;
-  /** Those of the two that the class has. */
+  /** `migrate` and `migrateRows`, as far as the class has them. */
   readonly members: readonly MigrationMember[];
 }
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { VisitorAddresses } from '../../src/rpc/visitors/address.js';
 
-const addresses = new VisitorAddresses({ trustedProxies: ['127.0.0.1', '10.0.0.0/8', 'fd00::/8'] });
+const addresses = new VisitorAddresses(['127.0.0.1', '10.0.0.0/8', 'fd00::/8']);
 
 it.each([
   ['no proxy', '203.0.113.1:4000', undefined, '203.0.113.1'],
@@ -25,7 +25,5 @@ it.each([
 });
 
 it.each(['localhost', '10.0.0.0/33', '10.0.0.0/', '::/129', ''])('%j is not a trusted proxy', (proxy) => {
-  expect(() => new VisitorAddresses({ trustedProxies: [proxy] })).toThrow(
-    'is not an IP address or a network',
-  );
+  expect(() => new VisitorAddresses([proxy])).toThrow('is not an IP address or a network');
 });

@@ -14,7 +14,7 @@ import {
 } from '../../base/index.js';
 import type { ClientCertificate, VerifiedCertificate } from '../connection.js';
 import type { ClusterSecret, TlsFiles } from '../credentials.js';
-import { type Sender, VisitorAddresses, type VisitorOptions } from '../visitors/address.js';
+import { type Sender, VisitorAddresses } from '../visitors/address.js';
 import {
   type AccessRules,
   AuthenticatedCaller,
@@ -100,7 +100,15 @@ export interface SecurityOptions extends AccessRules {
    * Each address has the quotas of one user, and all together use at most half of the node. An invalid token is
    * still refused. Off by default.
    */
-  readonly visitors?: VisitorOptions | undefined;
+  readonly visitors?:
+    | {
+        /**
+         * The proxies whose header `X-Forwarded-For` counts: IP addresses such as `127.0.0.1`, or networks such as
+         * `10.0.0.0/8`. None by default, so all visitors behind one proxy would share the quotas of one address.
+         */
+        readonly trustedProxies?: readonly string[] | undefined;
+      }
+    | undefined;
 }
 
 export function hasAuthentication({ auth, secret, tls }: SecurityOptions): boolean {
@@ -151,7 +159,7 @@ export class Authenticator {
     const warn = (message: string): void => logRefusal(refusals, message);
     this.#openId =
       typeof options.auth === 'object' ? new OpenIdVerifier(options.auth, clock, warn) : undefined;
-    this.#visitors = options.visitors && new VisitorAddresses(options.visitors);
+    this.#visitors = options.visitors && new VisitorAddresses(options.visitors.trustedProxies);
     this.#clock = clock;
     this.#refusals = refusals;
   }

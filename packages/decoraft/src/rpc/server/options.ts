@@ -17,7 +17,6 @@ import {
 import type { Listener } from '../connection.js';
 import type { RpcLimits } from '../limits.js';
 import { hasAuthentication, type SecurityOptions } from '../security/authenticator.js';
-import type { VisitorOptions } from '../visitors/address.js';
 import type { ServerInterceptor } from './service-registry.js';
 import { stderrLogger } from './stderr-logger.js';
 
@@ -89,7 +88,9 @@ export const SERVER_TYPES = {
   roles: is.recordOf(ROLES, 'an object with a list of roles for each name'),
   quotas: is.either('an object or a function', is.object, is.callback),
   isRevoked: is.callback,
-  visitors: is.options<VisitorOptions>({ trustedProxies: is.listOf(is.text, 'a list of addresses') }),
+  visitors: is.options<NonNullable<SecurityOptions['visitors']>>({
+    trustedProxies: is.listOf(is.text, 'a list of addresses'),
+  }),
   origins: is.listOf(is.text, 'a list of origins'),
   interceptors: is.listOf(is.callback, 'a list of functions'),
   limits: is.object,

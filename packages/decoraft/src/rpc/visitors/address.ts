@@ -8,15 +8,6 @@
 import { BlockList, isIP, isIPv4 } from 'node:net';
 import { DecoraftError } from '../../base/index.js';
 
-/** The option `visitors`. */
-export interface VisitorOptions {
-  /**
-   * The proxies whose header `X-Forwarded-For` counts: IP addresses such as `127.0.0.1`, or networks such as
-   * `10.0.0.0/8`. None by default, so all visitors behind one proxy would share the quotas of one address.
-   */
-  readonly trustedProxies?: readonly string[] | undefined;
-}
-
 /** The origin of a connection or of an HTTP request. */
 export interface Sender {
   /** `host:port` of the other end of the socket. */
@@ -35,7 +26,7 @@ export class VisitorAddresses {
   readonly #proxies = new BlockList();
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor({ trustedProxies = [] }: VisitorOptions) {
+  constructor(trustedProxies: readonly string[] = []) {
     for (const proxy of trustedProxies) {
       const [, host = '', bits] = /^([^/]*)(?:\/(\d+))?$/.exec(proxy) ?? [];
       const maxBits = isIPv4(host) ? 32 : 128;
