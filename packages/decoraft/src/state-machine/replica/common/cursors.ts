@@ -27,17 +27,22 @@ const PADDED_BYTES = 32;
 const PADDING_MARK = '\x80';
 /** Enough for the longest key of an index, followed by the longest key of a row or entity. */
 const MAX_CURSOR_LENGTH = 5_000;
+/** Bounds the recent cursors of a group to about 2 MB. */
+const MAX_RECENT_CHARACTERS = 500_000;
 
 /** The key that seals the cursors of a group. Like the seeds of entries, only logs, snapshots and backups have it. */
 export class CursorKey {
   #bytes: Uint8Array | undefined;
+  /** By list and position. Sealing costs as much as reading ten cached rows, and a live page repeats it after each change. */
+  readonly #recent = new Map<string, string>();
+  #recentCharacters = 0;
 
   readonly section: Section = {
     name: 'cursors',
     save: () => this.#bytes && { head: this.#bytes },
     decode: (data) => {
       assertUncorrupted(!data || data.head.length === KEY_BYTES, `the key must have ${KEY_BYTES} bytes`);
-      return () => (this.#bytes = data?.head);
+      return () => this.#setBytes(data?.head);
     },
     convertForRestore: (head) => head,
   };
@@ -49,12 +54,33 @@ export class CursorKey {
 
   /** Derives the key from the secret seed of the group's first entry. Ignores the seeds of later ones. */
   maybeCreate(seed: Uint8Array): void {
-    this.#bytes ??= chacha20orig(seed, keyToBytes(KEY_LABEL), new Uint8Array(KEY_BYTES));
+    if (!this.#bytes) this.#setBytes(chacha20orig(seed, keyToBytes(KEY_LABEL), new Uint8Array(KEY_BYTES)));
   }
 
   /** Takes the key of another group, so that both create and accept the same cursors. */
   adopt(bytes: Uint8Array): void {
-    this.#bytes = new Uint8Array(bytes);
+    this.#setBytes(new Uint8Array(bytes));
+  }
+
+  /** Returns the cursor that this key has recently sealed under a name, or else the result of `seal`. */
+  memoize(name: string, seal: () => string): string {
+    const recent = this.#recent.get(name);
+    if (recent !== undefined) return recent;
+    const cursor = seal();
+    if (this.#recentCharacters > MAX_RECENT_CHARACTERS) this.#forgetRecent();
+    this.#recentCharacters += name.length + cursor.length;
+    this.#recent.set(name, cursor);
+    return cursor;
+  }
+
+  #setBytes(bytes: Uint8Array | undefined): void {
+    this.#bytes = bytes;
+    this.#forgetRecent();
+  }
+
+  #forgetRecent(): void {
+    this.#recent.clear();
+    this.#recentCharacters = 0;
   }
 }
 
@@ -70,9 +96,11 @@ export class ListCursors {
   }
 
   seal(position: RowKey): string {
-    const marked = position + PADDING_MARK;
-    const padded = marked.padEnd(Math.ceil(marked.length / PADDED_BYTES) * PADDED_BYTES, '\0');
-    return btoa(bytesToKey(this.#createCipher().encrypt(keyToBytes(padded))));
+    return this.#key.memoize(JSON.stringify(this.#list) + position, () => {
+      const marked = position + PADDING_MARK;
+      const padded = marked.padEnd(Math.ceil(marked.length / PADDED_BYTES) * PADDED_BYTES, '\0');
+      return btoa(bytesToKey(this.#createCipher().encrypt(keyToBytes(padded))));
+    });
   }
 
   /**

@@ -24,9 +24,6 @@ const ITEMS: RowDecoder<PartItem> = {
   weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
 };
 
-/** Sealing takes longer than reading an item from the cache, and a live page needs the same cursors after each change. */
-const cursorsByItem = new WeakMap<PartItem, string>();
-
 /** Reads an index over entities. All methods throw `InvalidArgument` for an invalid range. */
 export class OpenIndex {
   readonly #draft: Draft;
@@ -50,7 +47,7 @@ export class OpenIndex {
     const page = this.readPage(range);
     const { ownership } = this.#draft.store.core.features;
     if (!ownership.hasNeighbours || this.#isOfOnePartition(range)) return page;
-    return { ...page, cursors: page.items.map((item) => this.#getCursor(item)) };
+    return { ...page, cursors: page.items.map(([position]) => this.#cursors.seal(position)) };
   }
 
   /** Checks a range, and returns the function that reads its page. That function throws what `where` throws. */
@@ -85,13 +82,6 @@ export class OpenIndex {
       return new IndexRows(this.#draft).count(this.#index, prefix);
     const message = `${this.#index.place}: only a prefix has a count; omit min, max, startsWith and intersect`;
     throw new DecoraftError('InvalidArgument', message);
-  }
-
-  #getCursor(item: PartItem): string {
-    const [position] = item;
-    const cursor = cursorsByItem.get(item) ?? this.#cursors.seal(position);
-    cursorsByItem.set(item, cursor);
-    return cursor;
   }
 
   #isOfOnePartition({ prefix }: IndexRange): boolean {
