@@ -62,16 +62,20 @@ export class PageCopies {
   async #refresh(): Promise<void> {
     const { applications } = await this.#cluster.info();
     const getActiveRelease = ({ application }: PageBuild): number => applications[application] ?? 0;
-    try {
-      if (this.#own) await this.#upload(this.#own, getActiveRelease(this.#own.build));
-    } finally {
-      await this.#updateCopies(getActiveRelease);
+    const builds = await this.#pages.listBuilds();
+    await this.#updateCopies(builds, getActiveRelease);
+    const own = this.#own;
+    if (own && isMissing(own.build, builds, getActiveRelease(own.build))) {
+      await this.#upload(own, getActiveRelease(own.build));
+      await this.#updateCopies(await this.#pages.listBuilds(), getActiveRelease);
     }
     this.#lastProblem = undefined;
   }
 
-  async #updateCopies(getActiveRelease: (build: PageBuild) => number): Promise<void> {
-    const builds = await this.#pages.listBuilds();
+  async #updateCopies(
+    builds: readonly PageBuild[],
+    getActiveRelease: (build: PageBuild) => number,
+  ): Promise<void> {
     const copies = new Map<string, Files>();
     for (const build of builds) {
       const files = this.#copies.get(build.id) ?? (await this.#download(build));
@@ -83,11 +87,8 @@ export class PageCopies {
     this.served = (served && copies.get(served.id)) ?? this.served;
   }
 
-  /** Also repeats an upload that another has interrupted. Skips a build that newer ones have displaced. */
+  /** Also repeats an upload that another has interrupted. */
   async #upload({ build, chunks }: Archive, activeRelease: number): Promise<void> {
-    const builds = await this.#pages.listBuilds();
-    if (builds.some(({ id }) => id === build.id)) return;
-    if (!selectKept([...builds, build], activeRelease).includes(build)) return;
     for (const [at, bytes] of chunks.entries()) await this.#pages.addChunk(build, at, bytes, activeRelease);
   }
 
@@ -101,4 +102,10 @@ export class PageCopies {
     }
     return unpackFiles(chunks);
   }
+}
+
+/** A build is not missing if newer ones have displaced it. */
+function isMissing(build: PageBuild, builds: readonly PageBuild[], activeRelease: number): boolean {
+  if (builds.some(({ id }) => id === build.id)) return false;
+  return selectKept([...builds, build], activeRelease).includes(build);
 }
