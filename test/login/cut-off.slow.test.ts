@@ -36,7 +36,10 @@ it('a node without a majority answers users with Unavailable, and logs none of t
   });
   expect(cluster.log).toContain('the logouts are outdated');
 
+  // A node that starts now waits for the majority.
+  const following = new Logouts().follow(backend);
   await cluster.start(other!, options);
+  await following;
   await expect.poll(() => page.status, POLL).toBe('connected');
   expect(resets).toEqual([]);
 }, 120_000);

@@ -152,6 +152,6 @@ export class Logouts {
 }
 
 async function rethrowUnlessTemporary(error: DecoraftError): Promise<void> {
-  if (!['Unavailable', 'DeadlineExceeded', 'Overloaded'].includes(error.code)) throw error;
+  if (error.nextStep !== 'try later') throw error;
   await sleep(POLL_MS);
 }
