@@ -47,6 +47,7 @@ export class Clients {
     }
     while (!this.#isAudited) await context.sleep(POLL_MS / 10);
     for (const user of users) await eventually(context, () => user.verify?.());
+    for (const user of users) await eventually(context, () => user.leave?.());
   }
 
   #getUsers(context: WorkloadContext): readonly User[] {

@@ -73,6 +73,8 @@ export interface User {
   stop?(): Promise<void> | void;
   /** Compares what the client has observed with the audited state. Retried like an audit. */
   verify?(): Promise<void> | void;
+  /** Called last, before the client closes its connection. */
+  leave?(): Promise<void>;
 }
 
 export interface EndedRun {

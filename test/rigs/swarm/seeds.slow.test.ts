@@ -274,12 +274,13 @@ test('pauses during a split lose no timer or message', { tags: 'long' }, async (
 test('a world with all features has no violation', { tags: 'long', timeout: 600_000 }, async () => {
   // An outage during a faulty call stalls the group for half of this short run.
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=2 maxSplits=1 outageShare=0
-    upgradeAtMs=1500 restartShare=0.4 thinkMs=100 durationMs=4000 clients=3 transfer broken-connection`;
-  const { pairs, violation } = await new Swarm(1, focus).run();
+    upgradeAtMs=1500 restartShare=0.4 thinkMs=100 durationMs=7000 clients=3 transfer broken-connection`;
+  const { pairs, violation } = await new Swarm(2, focus).run();
   expect(violation).toBeUndefined();
   // One seed may leave a few features without an effect. A long run demands all pairs.
   const drawn = FEATURES.filter(({ excludes = [] }) => !['divergence', 'splits'].includes(excludes.join()));
-  expect(drawn.filter(({ name }) => !pairs.includes(`${name} + ${name}`)).length).toBeLessThan(5);
+  const idle = drawn.map(({ name }) => name).filter((name) => !pairs.includes(`${name} + ${name}`));
+  expect(idle.length, `without an effect: ${idle.join()}`).toBeLessThan(5);
 });
 
 test(

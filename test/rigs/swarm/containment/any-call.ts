@@ -29,6 +29,7 @@ export function withoutChecks(part: Part): Part {
       return [used].flat().map((user) => ({
         round: () => limit(() => user?.round()),
         stop: () => limit(() => user?.stop?.()),
+        leave: () => limit(() => user?.leave?.()),
       }));
     },
   };

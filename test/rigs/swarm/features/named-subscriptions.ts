@@ -28,16 +28,21 @@ export const namedSubscriptions: Feature = {
         names.add(name);
         const named = subscribe(client, name);
         const sequences = new Map<string, EventSequence>();
+        const stopping = new AbortController();
+        let consuming: Promise<void> | undefined;
         let last = '';
         const consume = () =>
-          named.consume(async (batch) => {
-            // A batch may be repeated.
-            for (const { key, position, value } of batch.filter((one) => one.position > last)) {
-              last = position;
-              sequences.get(key)!.receive(value);
-            }
-            await sleep(batchMs);
-          });
+          named.consume(
+            async (batch) => {
+              // A batch may be repeated.
+              for (const { key, position, value } of batch.filter((one) => one.position > last)) {
+                last = position;
+                sequences.get(key)!.receive(value);
+              }
+              await sleep(batchMs);
+            },
+            { signal: stopping.signal },
+          );
         return {
           async round() {
             if (sequences.size > 0) return;
@@ -50,9 +55,15 @@ export const namedSubscriptions: Feature = {
             }
             for (const key of KEYS)
               sequences.set(key, new EventSequence(run, `the consumer ${name}`, key).begin());
-            consume().catch(run.fail);
+            consuming = consume().catch(run.fail);
           },
           verify: () => sequences.forEach((sequence) => sequence.assertComplete()),
+          async leave() {
+            stopping.abort();
+            await consuming;
+            // Without its consumer, the subscription would fill up, and hold up the last messages.
+            await named.delete();
+          },
         };
       },
     };
