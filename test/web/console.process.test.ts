@@ -441,12 +441,12 @@ describe('the console in Chromium', () => {
     const leases = new LeasesClient(cluster, 'leases', PATIENT);
     await users.set('name', '<img src=x>');
     await leases.acquire('printer', 'ada', 36_000_000);
-    await expect(leases.renew('printer', 1, -1)).rejects.toThrow('got -1');
+    await expect(leases.renew('printer', 1, Infinity)).rejects.toThrow('got Infinity');
     await see(
-      /ada leases.renew\("printer", 1, -1\) ✕ .*got -1.*"fence":1.*users.set\("name", "<img src=x>"\) ✓/,
+      /ada leases.renew\("printer", 1, .*Infinity.*\) ✕ .*got Infinity.*"fence":1.*users.set\("name", "<img src=x>"\) ✓/,
     );
     await press('e');
-    await see(/got -1\s*$/);
+    await see(/got Infinity\s*$/);
     await press('2');
     // Both nodes have run the command, but only the other node runs this query.
     await leases.holderOf('printer');
