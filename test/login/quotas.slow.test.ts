@@ -55,7 +55,7 @@ it('stops all sign-ups at the quota of one user, but no login or reset of a pass
   await auth.api.signInEmail({ body: getCredentials('ada') });
 });
 
-it('stops sign-ups while half of the sessions are taken', async () => {
+it('stops sign-ups while the users that are online need half of the sessions', async () => {
   const { auth, cluster } = await start({ groupLimits: { sessions: 10 } });
   await signUp(auth, 'ada');
   const connectUser = async (id: string) => cluster.connect({ token: await cluster.createToken(id, 'user') });
@@ -68,7 +68,11 @@ it('stops sign-ups while half of the sessions are taken', async () => {
   await expect(signUp(auth, 'bob')).rejects.toMatchObject(TOO_MANY);
   await auth.api.signInEmail({ body: getCredentials('ada') });
 
+  // Half of the sessions again, but of fewer users.
   await Promise.all(pages.map(({ client }) => client.close()));
+  const tabs = await Promise.all(['1', '1', '2'].map(connectUser));
+  for (const { vault } of tabs) await vault.write('key', 'opens a session');
+  expect((await tabs[0]!.client.info()).sessions).toMatchObject({ open: 5 });
   await signUp(auth, 'bob');
 });
 

@@ -336,6 +336,22 @@ describe('one user cannot take', () => {
     expect(await new CounterClient(client, 'orders', PATIENT).increment()).toBe(1);
   });
 
+  it('the session of a later user, even with many accounts that come first', async () => {
+    const { dial, listSessions, raft } = await start({ groupLimits: { sessions: 20 } });
+    await expect.poll(() => raft.limits.sessions, POLL).toBe(20);
+    const mallory = await dial();
+    for (let count = 0; count < 9; count++) await mallory.openSession();
+    const [oldest] = await listSessions();
+
+    // Users have room for 18 sessions, so each of them can keep one.
+    for (let at = 0; at < 17; at++) {
+      const user = await dial(`user-${at}`);
+      await vi.waitFor(() => user.openSession(), POLL);
+    }
+    expect((await listSessions()).map(({ id }) => id)).toEqual([oldest!.id]);
+    expect(await listSessions('user-0')).toHaveLength(1);
+  });
+
   it('the memory with subscriptions', async () => {
     const { profiles } = await (await start({ quotas: { subscriptions: 20 } })).signIn('mallory');
     const subscribe = (topic: string) => profiles.onPosted(topic, () => undefined);

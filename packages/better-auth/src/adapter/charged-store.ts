@@ -18,7 +18,10 @@ import { listPasswordReads, notePage } from './password-reads.js';
 const SIGN_UPS = 'better-auth:sign-ups';
 const VISITORS = 'better-auth:visitors';
 
-/** Each new user may open sessions. So sign-ups stop when this part of the group's sessions is taken. */
+/**
+ * Each user can insist on one session of the group, but may lose all further ones. So sign-ups stop when the users that
+ * are online need this part of all sessions.
+ */
 const MAX_SESSIONS_SHARE = 1 / 2;
 
 export class ChargedStore {
@@ -80,12 +83,10 @@ export class ChargedStore {
   }
 
   async #checkSessions(): Promise<void> {
-    const { limit, open } = (await this.#cluster.info()).sessions!;
-    if (open < limit * MAX_SESSIONS_SHARE) return;
-    const error = new DecoraftError(
-      'Overloaded',
-      `${open} of ${limit} sessions are open; raise the limit sessions`,
-    );
+    const { limit, principals } = (await this.#cluster.info()).sessions!;
+    if (principals < limit * MAX_SESSIONS_SHARE) return;
+    const message = `${principals} users are online, and the group has ${limit} sessions; raise the limit sessions`;
+    const error = new DecoraftError('Overloaded', message);
     this.#cluster.warn('refused a sign-up', error);
     throw error;
   }

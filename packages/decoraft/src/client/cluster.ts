@@ -117,8 +117,13 @@ export interface ClusterInfo {
   /** The highest index in the node's log; above `commitIndex` while entries await a majority. */
   readonly lastIndex: number;
   readonly members: readonly MemberInfo[];
-  /** The number of sessions that all clients have in the group, and its limit `sessions`; `undefined` for a visitor. */
-  readonly sessions: { readonly open: number; readonly limit: number } | undefined;
+  /**
+   * The number of sessions in the group, the number of principals that hold them, and the group's limit `sessions`;
+   * `undefined` for a visitor.
+   */
+  readonly sessions:
+    | { readonly open: number; readonly principals: number; readonly limit: number }
+    | undefined;
   /** The numbers of the releases that the group runs, by machine name; empty if none. */
   readonly releases: Readonly<Record<string, number>>;
   /** The same numbers by the name of each project or package; empty for a visitor. */

@@ -440,7 +440,7 @@ export interface GroupInfo {
   readonly appliedIndex: number;
   readonly lastIndex: number;
   readonly members: readonly GroupMember[];
-  readonly sessions: { readonly open: number; readonly limit: number };
+  readonly sessions: { readonly open: number; readonly principals: number; readonly limit: number };
   /** Activated versions and releases of the group's machines. */
   readonly machines: readonly {
     readonly name: string;

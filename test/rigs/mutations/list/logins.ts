@@ -164,8 +164,15 @@ export const LOGINS: readonly Mutation[] = [
     name: 'login: sign-ups take all sessions',
     test: 'test/login/quotas.slow.test.ts',
     file: `${SOURCES}/adapter/charged-store.ts`,
-    find: 'open < limit * MAX_SESSIONS_SHARE',
-    replace: 'open < Infinity',
+    find: 'principals < limit * MAX_SESSIONS_SHARE',
+    replace: 'principals < Infinity',
+  },
+  {
+    name: 'login: the first users keep all sessions',
+    test: 'test/rpc/security/hostile-users.slow.test.ts',
+    file: 'packages/decoraft/src/host/duties/user-limits.ts',
+    find: 'if (sessions.size <= maxOpen) return [];',
+    replace: 'if (sessions.size <= Infinity) return [];',
   },
   {
     name: 'login: a transaction reads records that its commit does not check',

@@ -18,7 +18,7 @@ export interface SessionKeeperOptions {
 
 /**
  * Keeps sessions on the leader: logs the events that they have acknowledged, and ends sessions without a sign
- * of life or above their quota.
+ * of life, above their quota, or whose room others need.
  */
 export class SessionKeeper implements Duty {
   readonly #options: SessionKeeperOptions;
@@ -76,11 +76,14 @@ export class SessionKeeper implements Duty {
     const nowMs = this.#nowMs;
     if (nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
-    // The root decides for all its descendants whether a client is alive.
-    const monitored = node.replica.split.isChild ? [] : node.replica.sessions.alive();
+    const { isRevoked, quotas } = this.#options;
+    const { replica } = node;
+    // The root decides for all its descendants whether a client is alive, and has room.
+    const isRoot = !replica.split.isChild;
     const sessions = [
-      ...this.#monitor.expired(monitored, nowMs, this.#options.isRevoked),
-      ...this.#options.quotas.findExcess(node.replica, nowMs),
+      ...this.#monitor.expired(isRoot ? replica.sessions.alive() : [], nowMs, isRevoked),
+      ...quotas.findExcess(replica, nowMs),
+      ...(isRoot ? quotas.selectDisplaced(replica) : []),
     ];
     if (sessions.length === 0) return;
     const expiring = new Set(sessions);

@@ -17,7 +17,7 @@ import {
   type RequestId,
   type SessionId,
 } from '../../protocol/index.js';
-import type { Account, CallContext } from '../../rpc/index.js';
+import { type Account, type CallContext, withoutReserve } from '../../rpc/index.js';
 import {
   type Applied,
   countReplyBytes,
@@ -44,6 +44,9 @@ const ITEM_BYTES = 256;
  * A user above `keptBytes` at two checks in a row loses sessions. Clients acknowledge events every second.
  */
 const CHECK_MS = 5_000;
+
+/** The part of the users' sessions that the leader keeps free for those who have none. */
+const FREE_SESSIONS_SHARE = 1 / 50;
 
 /** Operators see these refusals. After the others, a retry succeeds within moments. */
 const LASTING_QUOTAS = ['loggedBytes', 'sessions', 'subscriptions'] as const;
@@ -200,6 +203,29 @@ export class SessionQuotas {
     }
     this.#aboveQuota = aboveQuota;
     return excess;
+  }
+
+  /**
+   * Must be called regularly on the leader of a root. Returns the sessions to end, so that a user without one can open
+   * one. Shares alone cannot ensure that: the first users may take many sessions while the group is still empty.
+   *
+   * The users with the most sessions lose their newest (max-min fairness), and nobody loses the only one.
+   */
+  selectDisplaced({ limits, sessions }: Replica): readonly SessionId[] {
+    const room = withoutReserve(limits.current.sessions);
+    const maxOpen = room - Math.ceil(room * FREE_SESSIONS_SHARE);
+    if (sessions.size <= maxOpen) return [];
+    const spare = [...sessions.principals()].flatMap((user) => {
+      const own = sessions.ofPrincipal(user);
+      const account = this.#getAccount(own.at(-1)!.principal!);
+      return account ? own.map(({ id }, rank) => ({ account, id, rank })).slice(1) : [];
+    });
+    // `size` includes the sessions that have ended, and are about to be removed.
+    const missing = Math.max(0, [...sessions.alive()].length - maxOpen);
+    const displaced = spare.sort((left, right) => right.rank - left.rank).slice(0, missing);
+    for (const { account, id } of displaced)
+      account.logger.log('warn', 'ending a session of a user to make room; raise the limit sessions', { id });
+    return displaced.map(({ id }) => id);
   }
 }
 

@@ -253,7 +253,11 @@ export class GroupService implements Service {
     const node = getStartedNode(this.#host);
     return {
       ...this.#getPublicInfo(),
-      sessions: { open: node.replica.sessions.size, limit: node.replica.limits.current.sessions },
+      sessions: {
+        open: node.replica.sessions.size,
+        principals: node.replica.sessions.principalCount,
+        limit: node.replica.limits.current.sessions,
+      },
       applications: node.replica.upgrades
         .listReleases()
         .map((each) =>

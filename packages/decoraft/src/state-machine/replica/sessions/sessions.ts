@@ -142,6 +142,10 @@ export class Sessions {
     return this.#byPrincipal.keys();
   }
 
+  get principalCount(): number {
+    return this.#byPrincipal.size;
+  }
+
   #addToPrincipal(session: Session): void {
     if (!session.principal) return;
     const { id } = session.principal;
