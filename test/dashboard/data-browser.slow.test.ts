@@ -7,12 +7,14 @@ import { Shelf } from '../state-machine/space/generated/operations.js';
 import { ShelfClient } from '../state-machine/space/generated/shelf.client.js';
 import { ChatClient } from '../state-machine/tables/generated/chat.client.js';
 import { Chat } from '../state-machine/tables/generated/operations.js';
+import { emptyCaches } from '../support/caches.js';
 import { startDashboards } from './support.js';
 
 const DATA = DATA_BROWSER.machine;
 
 it('lists machines and entities, and shows their fields in pages', async () => {
-  const machines = () => ({ shelf: new Shelf(), rooms: entities(Room, { cacheBytes: 0 }) });
+  emptyCaches();
+  const machines = () => ({ shelf: new Shelf(), rooms: entities(Room) });
   const { allRows, cluster, page, world } = await startDashboards(machines);
   const [shelf, rooms] = [new ShelfClient(cluster, 'shelf'), RoomClient.entities(cluster, 'rooms')];
   const keys = Array.from({ length: 120 }, (_, at) => `key ${100 + at}`);

@@ -43,8 +43,8 @@ describe('a call with a fault', () => {
   });
 
   it('does not mark an entity that it was waking', async () => {
-    const machines = () => ({ books: entities(Notes, { cacheBytes: 0 }) });
-    const world = await ScriptedCluster.start({}, { machines });
+    const machines = () => ({ books: entities(Notes) });
+    const world = await ScriptedCluster.start({ cacheBytes: 0 }, { machines });
     const { client, cluster } = world;
     for (const key of ['sleeps', 'other', 'third'])
       await cluster.during(call(client, 'books', key).run('add', key));

@@ -17,7 +17,7 @@ export function createMachines(
 ) {
   const machines = {
     counter,
-    rooms: entities(Room, { cacheBytes: 0 }),
+    rooms: entities(Room),
     accounts: entities<Account | CentAccount>(account),
   };
   return { machines, groups: { orders: () => ({ machines: { counter: new SourceCounter() } }) } };
@@ -57,7 +57,7 @@ async function recordHistory() {
   bucket.isDown = true;
   let account: typeof Account | typeof CentAccount = Account;
   const cluster = await VirtualCluster.start(
-    { snapshotEntries: 40, stateCheckEntries: 20 },
+    { cacheBytes: 0, snapshotEntries: 40, stateCheckEntries: 20 },
     {
       ...WITH_SOURCE_COUNTER,
       machines: () => createMachines(undefined, account).machines,

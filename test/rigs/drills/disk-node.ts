@@ -18,7 +18,7 @@ const node = await startTunedNode({
   id,
   dataDir,
   peers: JSON.parse(peers) as Record<string, string>,
-  machines: { rooms: entities(Room, { cacheBytes: 50_000 }) },
+  machines: { rooms: entities(Room) },
   services: { drill: createFunctionService({ list: (keys: string[]) => keys.map(listLocally) }) },
-  settings: { snapshotTailEntries: 0, snapshotApplyMs: 1e9 },
+  settings: { cacheBytes: 50_000, snapshotTailEntries: 0, snapshotApplyMs: 1e9 },
 });

@@ -8,7 +8,7 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import {
   type CallSupervisor,
   CacheBudget,
-  getEntityOptions,
+  isEntities,
   getOriginal,
   Replica,
   runAlone,
@@ -106,7 +106,7 @@ export class FreshReplicas {
     );
     for (const [name, machine] of machines) {
       const type = getOriginal(machine).constructor as new () => StateMachine;
-      fresh.register(name, getEntityOptions(machine) ? entities(type) : new type());
+      fresh.register(name, isEntities(machine) ? entities(type) : new type());
     }
     if (snapshot) fresh.restore(snapshot);
     return fresh;

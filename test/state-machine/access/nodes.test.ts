@@ -14,10 +14,11 @@ const DENIED = { code: 'PermissionDenied' };
 const cluster = new SecureCluster();
 const OPTIONS = {
   http: true,
+  settings: { cacheBytes: 0 },
   get machines() {
     return {
       pouches: entities(Pouch),
-      clubs: entities(Club, { cacheBytes: 0 }),
+      clubs: entities(Club),
       invitations: new Invitations(),
     };
   },

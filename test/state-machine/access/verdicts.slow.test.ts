@@ -66,7 +66,10 @@ const cluster = new SecureCluster();
 let users: User[];
 
 beforeAll(async () => {
-  await cluster.startAll({ http: true, machines: createMachines(), quotas: { workMs: Infinity } }, ['a']);
+  await cluster.startAll(
+    { http: true, machines: createMachines(), settings: { cacheBytes: 0 }, quotas: { workMs: Infinity } },
+    ['a'],
+  );
   users = await Promise.all(Object.entries(ROLES).map(([id, roles]) => signIn(id, roles)));
   await users[0]!.rosters.get('ada').set(['ada', 'max']);
 });
@@ -146,7 +149,7 @@ function createMachines() {
       static override readonly roles = roles;
     }
     defineUncompiled(Guarded);
-    return [name, entities(Guarded, { cacheBytes: 0 })] as const;
+    return [name, entities(Guarded)] as const;
   });
   const others = { payslips: entities(Payslip), porter: new Porter(), rosters: entities(Roster) };
   return { ...Object.fromEntries(dossiers), ...others };

@@ -16,8 +16,10 @@ import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import fc from 'fast-check';
 import { deepStrictEqual } from 'node:assert';
+import { CacheBudget } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../support/active-replica.js';
+import { emptyCaches } from '../../support/caches.js';
 import { scaled, seeds } from '../../support/seeds.js';
 import { RandomSteps } from './transactions/random-steps.js';
 
@@ -128,9 +130,10 @@ const { data } = fc.letrec<{ data: unknown }>((tie) => {
 
 describe('a value that one stage accepts', () => {
   it('passes all later stages unchanged', { tags: 'sampled' }, () => {
+    emptyCaches();
     const deepest = leaf.map((value) => nest(63, value));
     const property = fc.property(fc.oneof(data, data, deepest), (value) => {
-      const boxes = testMachine(entities(Box, { cacheBytes: 0 }), { name: 'box' });
+      const boxes = testMachine(entities(Box), { name: 'box' });
       const box = boxes.get('one');
       const result = box.spread(value);
       boxes.$advance(1);
@@ -277,8 +280,9 @@ function createReplicas(
   count = 3,
 ): (script: Script) => unknown {
   const create = (at: number): ActiveReplica => {
-    const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
-    replica.register('box', hasKeys ? entities(type, at === 1 ? { cacheBytes: 0 } : {}) : new type());
+    const cache = new CacheBudget(at === 1 ? 0 : undefined);
+    const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue }, { cache });
+    replica.register('box', hasKeys ? entities(type) : new type());
     return replica;
   };
   const replicas = Array.from({ length: count }, (_, at) => create(at));

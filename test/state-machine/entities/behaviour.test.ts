@@ -1,11 +1,13 @@
 import { Queues } from '@decoraft/collections';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { emptyCaches } from '../../support/caches.js';
 import { Room } from './generated/operations.js';
 
-describe.each([0, 2 ** 20])('entities with a cache of %i bytes', (cacheBytes) => {
-  const start = (receivers = {}) => testMachine(entities(Room, { cacheBytes }), { name: 'rooms', receivers });
+describe.each(['sleep', 'stay awake'])('entities that %s', (state) => {
+  if (state === 'sleep') beforeEach(emptyCaches);
+  const start = (receivers = {}) => testMachine(entities(Room), { name: 'rooms', receivers });
 
   it('exist from their first successful command until they are destroyed', () => {
     const rooms = start();

@@ -39,11 +39,17 @@ async function withNode<Result>(
   let onFatal!: (error: unknown) => void;
   const failure = new Promise<never>((_, reject) => (onFatal = reject));
   failure.catch(() => undefined);
-  const options = { id: 'a', peers, onFatal, logger: noopLogger, settings: { snapshotTailEntries: 0 } };
+  const options = {
+    id: 'a',
+    peers,
+    onFatal,
+    logger: noopLogger,
+    settings: { cacheBytes: 0, snapshotTailEntries: 0 },
+  };
   const node = await startTunedNode({
     ...options,
     dataDir: join(root, folder),
-    machines: { rooms: entities(Room, { cacheBytes: 0 }) },
+    machines: { rooms: entities(Room) },
   });
   await using cluster = await connect(Object.values(peers));
   const rooms = RoomClient.entities(cluster, 'rooms', { consistency: 'linearizable' });

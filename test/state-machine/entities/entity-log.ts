@@ -30,10 +30,9 @@ export class EntityLog {
   timeMs = 1_000;
   #sequence = 0;
 
-  constructor(type: new () => StateMachine, cache = new CacheBudget()) {
+  constructor(type: new () => StateMachine, cache = new CacheBudget(500_000)) {
     [this.replica, this.twin] = [new Replica(CODEC, { cache }), new Replica(CODEC)];
-    for (const replica of [this.replica, this.twin])
-      replica.register('things', entities(type, { cacheBytes: 500_000 }));
+    for (const replica of [this.replica, this.twin]) replica.register('things', entities(type));
     this.activate(1);
     this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
   }

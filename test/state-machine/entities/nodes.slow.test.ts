@@ -21,8 +21,17 @@ beforeEach(async () => {
 });
 
 async function start(options: Partial<NodeOptions> = {}) {
-  const machines = { rooms: entities(Room, { cacheBytes: 0 }) };
-  const node = await startNode({ id: 'a', dataDir, peers, machines, logger: noopLogger, ...options });
+  const machines = { rooms: entities(Room) };
+  const settings = { cacheBytes: 0 };
+  const node = await startNode({
+    id: 'a',
+    dataDir,
+    peers,
+    machines,
+    settings,
+    logger: noopLogger,
+    ...options,
+  });
   const cluster = await connect(Object.values(peers));
   const close = (): Promise<void> => cluster.close().then(() => node.close());
   onTestFinished(close);
@@ -43,7 +52,7 @@ const listTables = async (folder: string): Promise<string[]> =>
 it('a split compacts the rows of the parent without further commands', { tags: 'long' }, async () => {
   const { cluster, node } = await start({
     machines: {},
-    groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) },
+    groups: { chat: () => ({ machines: { rooms: entities(Room) } }) },
   });
   const rooms = RoomClient.entities(cluster.group('chat'), 'rooms');
   const keys = Array.from({ length: 40 }, (_, at) => `room-${at}`);

@@ -7,15 +7,12 @@ import { scaled } from '../../support/seeds.js';
 import { CentAccount } from './cent-account.js';
 import { Account, Room } from './generated/operations.js';
 
-/** Replicas take turns with a cache of one entity and one of all. */
-function createLog(type: new () => StateMachine, oldType = type): MachineLog {
-  let count = 0;
-  return new MachineLog(
-    () => entities(type, { cacheBytes: count++ % 2 === 0 ? 2 ** 20 : 0 }),
+const createLog = (type: new () => StateMachine, oldType = type): MachineLog =>
+  new MachineLog(
+    () => entities(type),
     1,
     () => entities(oldType),
   );
-}
 
 // The last two sort differently by code units and by code points.
 const key = fc.constantFrom('a', 'ab', 'b', '\uFEFF', '\uFFFD', '😀');

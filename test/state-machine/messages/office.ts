@@ -9,7 +9,7 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
@@ -18,8 +18,11 @@ import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
 
 export function createReplica(cacheBytes: number): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-  replica.register('boxes', entities(NewBox, { cacheBytes }));
+  const replica = new Replica(
+    { encode: encodeValue, decode: decodeValue },
+    { cache: new CacheBudget(cacheBytes) },
+  );
+  replica.register('boxes', entities(NewBox));
   for (const name of ['desk', 'late']) replica.register(name, new Box());
   return replica;
 }

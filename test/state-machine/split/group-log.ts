@@ -12,7 +12,7 @@ import {
   SLOT_COUNT,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
 import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
 import { entities } from 'decoraft/server';
 import { Room } from '../entities/generated/operations.js';
@@ -30,8 +30,11 @@ defineMigration(NewRoom, Room);
 
 /** Returns a replica that can run both versions of the rooms. */
 export function createReplica(cacheBytes?: number): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-  replica.register('rooms', entities(NewRoom, cacheBytes === undefined ? {} : { cacheBytes }));
+  const replica = new Replica(
+    { encode: encodeValue, decode: decodeValue },
+    { cache: new CacheBudget(cacheBytes) },
+  );
+  replica.register('rooms', entities(NewRoom));
   return replica;
 }
 

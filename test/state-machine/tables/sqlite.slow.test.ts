@@ -189,8 +189,9 @@ it(
       settings: { electionTicks: 3 },
     };
     for (let done = 0; done < OPERATIONS;) {
-      const machines = { depots: entities(Depot, { cacheBytes: choose(random, [0, 1_000_000]) }) };
-      await using node = await startNode({ ...options, machines });
+      const machines = { depots: entities(Depot) };
+      const settings = { ...options.settings, cacheBytes: choose(random, [0, 1_000_000]) };
+      await using node = await startNode({ ...options, machines, settings });
       await using cluster = await connect(Object.values(peers));
       const depots = openDepots(cluster);
       for (const depot of DEPOTS)

@@ -14,7 +14,7 @@ import {
   type Applied,
   defineOperations,
   findGrowth,
-  getEntityOptions,
+  isEntities,
   Replica,
   type ReplicaOptions,
 } from 'decoraft/internal/state-machine';
@@ -86,7 +86,7 @@ export class TableLog<Machine = Words> {
   constructor(create: () => StateMachine, options: ReplicaOptions = {}) {
     [this.#create, this.#options] = [create, options];
     this.replica = this.#createReplica();
-    this.key = getEntityOptions(create()) && 'a';
+    this.key = isEntities(create()) ? 'a' : undefined;
     this.activate();
     this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
   }

@@ -3,12 +3,16 @@ import type { SessionId } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it, vi } from 'vitest';
+import { emptyCaches } from '../../support/caches.js';
 import { Board, Chat, Club } from './generated/operations.js';
 import { define, Scripted, TableLog, Words } from './table-log.js';
 
 const KINDS = {
   'a single machine': () => new Words(),
-  'an entity': () => entities(Words, { cacheBytes: 0 }),
+  'an entity': () => {
+    emptyCaches();
+    return entities(Words);
+  },
 };
 const MEGABYTE = 'x'.repeat(1_000_000);
 

@@ -12,7 +12,7 @@ import {
   type SubscriptionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, Replica, type StateMachine } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget, Replica, type StateMachine } from 'decoraft/internal/state-machine';
 
 const NAME = 'machine';
 /** Two snapshots of a larger state at every entry would take too long. */
@@ -44,6 +44,7 @@ export class MachineLog {
   readonly #notifications = new WeakMap<Replica, unknown[]>();
   readonly #sequences = new Map<SessionId, number>();
   #index = 0;
+  #joinCount = 0;
   #snapshotBytes = 0;
   #timeMs = 1_000_000;
 
@@ -108,7 +109,9 @@ export class MachineLog {
    * Adds a replica restored from a snapshot of the first. Above four, removes the oldest except the first.
    */
   join(): void {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    // The replicas take turns with a cache for all entities and rows, and one for none.
+    const cache = new CacheBudget(this.#joinCount++ % 2 === 0 ? undefined : 0);
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { cache });
     const machine = this.#make();
     replica.register(NAME, machine);
     const [first] = this.#replicas;

@@ -52,7 +52,7 @@ export function listDashboards(group: DashboardGroup): readonly MachineDashboard
 function findDefinition(replica: Replica, machine: RegisteredMachine): Dashboard<AnyMachine> | undefined {
   if (replica.workflows.machines.has(machine.id)) return new WorkflowDashboard(replica, machine);
   // The queries of a dashboard have no key.
-  return machine.entityOptions ? undefined : findDashboard(machine.instance);
+  return machine.hasKeys ? undefined : findDashboard(machine.instance);
 }
 
 /** Returns the data browser of a group, which belongs to no machine. */

@@ -40,4 +40,4 @@ export {
   type TokenOptions,
   withContext,
 } from '../server/index.js';
-export { entities, type Entities, type EntityOptions, renamed } from '../state-machine/index.js';
+export { entities, type Entities, renamed } from '../state-machine/index.js';

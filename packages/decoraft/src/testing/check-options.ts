@@ -3,7 +3,7 @@ import { testProject } from '../project/index.js';
 import { resolveSettings } from '../host/index.js';
 import { checkConnectionLimits, decodeValue, encodeValue } from '../rpc/index.js';
 import type { StateMachine } from '../state-machine/index.js';
-import { getEntityOptions, Replica } from '../state-machine/index.js';
+import { isEntities, Replica } from '../state-machine/index.js';
 import { FAULT_KINDS } from './faults/schedule.js';
 import type { Deployment, Machines, SimulationOptions } from './options.js';
 
@@ -86,8 +86,7 @@ export function checkOptions(options: SimulationOptions): void {
     throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
   for (const { machines } of [options, ...deployments]) checkMachines(machines);
-  const hasEntities = (): boolean =>
-    Object.values(options.machines).some((create) => getEntityOptions(create()));
+  const hasEntities = (): boolean => Object.values(options.machines).some((create) => isEntities(create()));
   if (options.splits && !hasEntities())
     throw createOptionError('splits needs a machine that is created with entities(…)');
 }

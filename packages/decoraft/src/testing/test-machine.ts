@@ -272,7 +272,7 @@ class MachineDriver implements TestMachineControls {
           (...args: unknown[]) => this.#showBugs(() => this.#call(machine, each, [...leading, ...args])),
         ]),
       );
-    if (!machine.entityOptions) return createMethods();
+    if (!machine.hasKeys) return createMethods();
     const readPage = (index: Operation, range: unknown) => {
       checkIndexRange(range, `${machine.name}.${index.name}`);
       return mergePages(

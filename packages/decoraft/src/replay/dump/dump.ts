@@ -190,12 +190,12 @@ class Dumper {
   }
 
   #openMachine(replica: Replica, group: string, machine: RegisteredMachine): Visited {
-    const { entityOptions, name, table } = machine;
+    const { hasKeys, name, table } = machine;
     const schemas = table.state && parseStateTypes(table.state);
     const request = {
       machine: name,
       className: table.machine,
-      hasKeys: entityOptions !== undefined,
+      hasKeys,
       version: machine.version,
       state: table.state,
       importObstacle: findWriteObstacle(machine),
@@ -375,8 +375,8 @@ class Dumper {
  * Returns the Maps in which a single machine collects its data. Each becomes a table. A Map with initial entries or
  * with objects as keys does not, because an import of rows could not restore it exactly.
  */
-export function listGrowingMaps({ entityOptions, initial, table }: RegisteredMachine): readonly string[] {
-  if (entityOptions || !table.state) return [];
+export function listGrowingMaps({ hasKeys, initial, table }: RegisteredMachine): readonly string[] {
+  if (hasKeys || !table.state) return [];
   const schemas = parseStateTypes(table.state);
   return Object.entries(decodeState(initial) as object).flatMap(([field, value]) => {
     const key = value instanceof Map && value.size === 0 && findRowsSchema(schemas, field)?.key;

@@ -4,7 +4,7 @@ import { type AccessRules, resolveRoles, type RpcServer } from '../../rpc/server
 import {
   assertAccessDeclared,
   getDefinition,
-  getEntityOptions,
+  isEntities,
   getHostedOperations,
   getRoles,
   type StateMachine,
@@ -50,7 +50,7 @@ export function checkLinkedRoles(rules: AccessRules, groups: Iterable<ServedGrou
 
 /** Returns the methods and indexes of a machine that both clients and a `ref` of its group may call. */
 function listLinkedMethods(machine: StateMachine, { machines }: ServedGroup): readonly string[] {
-  if (!getEntityOptions(machine)) return [];
+  if (!isEntities(machine)) return [];
   const { table } = getDefinition(machine.constructor);
   const links = [...machines]
     .flatMap(([, caller]) => listLinks(getDefinition(caller.constructor).table))

@@ -3,12 +3,7 @@ import { HttpApi, type ServedTarget } from '../../http/index.js';
 import type { ApiOperation } from '../../protocol/index.js';
 import { isProxied, type RpcServer } from '../../rpc/server/index.js';
 import { findServiceTable } from '../../service/standard/index.js';
-import {
-  getEntityOptions,
-  getFormerNames,
-  getOperationRoles,
-  getOperations,
-} from '../../state-machine/index.js';
+import { isEntities, getFormerNames, getOperationRoles, getOperations } from '../../state-machine/index.js';
 import type { ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
@@ -52,7 +47,7 @@ function listTargets(server: RpcServer, groups: readonly ServedGroup[]): readonl
   const machines = groups.flatMap((group) =>
     Array.from(group.machines, ([name, machine]): ServedTarget => {
       const { operations, types } = getOperations(machine);
-      const kind = getEntityOptions(machine) ? 'entities' : 'machine';
+      const kind = isEntities(machine) ? 'entities' : 'machine';
       return {
         name,
         formerNames: getFormerNames(machine),

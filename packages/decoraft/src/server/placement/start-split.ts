@@ -9,7 +9,7 @@ import {
   groupServiceName,
 } from '../../protocol/index.js';
 import { decodeValue, serviceId } from '../../rpc/index.js';
-import { getEntityOptions, type StateMachine } from '../../state-machine/index.js';
+import { isEntities, type StateMachine } from '../../state-machine/index.js';
 import type { ClusterView } from './cluster-view.js';
 
 const TIMEOUT_MS = 10_000;
@@ -51,7 +51,7 @@ function findGroup(view: ClusterView, name: string, roots: Roots): string {
   const withEntities = roots
     .map(({ group, machines }) => ({
       group,
-      names: [...machines].filter(([, one]) => getEntityOptions(one)).map(([key]) => key),
+      names: [...machines].filter(([, one]) => isEntities(one)).map(([key]) => key),
     }))
     .filter(({ names }) => names.length > 0);
   const isGroup = name === DEFAULT_GROUP || view.table.groups.has(name);

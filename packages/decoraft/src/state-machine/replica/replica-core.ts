@@ -232,7 +232,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   #checkClass(newest: RegisteredMachine): void {
     for (const feature of this.features.all) feature.checkClass?.(newest);
-    if (!newest.entityOptions) assertNeedsNoKeys(newest);
+    if (!newest.hasKeys) assertNeedsNoKeys(newest);
   }
 
   /** Returns the instances of a machine that is being registered, if it has entities. */

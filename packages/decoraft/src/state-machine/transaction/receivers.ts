@@ -62,8 +62,8 @@ export class Receivers {
 
   #bind(origin: Origin, { machine: name, method }: RefTarget): BoundOperation {
     const receiver = this.#findMachine(origin, name);
-    if (!receiver.entityOptions || isWorkflow(receiver.table))
-      refuseCall(`${name} is a ${receiver.entityOptions ? 'workflow' : 'single machine'}; send it a message`);
+    if (!receiver.hasKeys || isWorkflow(receiver.table))
+      refuseCall(`${name} is a ${receiver.hasKeys ? 'workflow' : 'single machine'}; send it a message`);
     assertSameRelease(origin.machine, receiver);
     const operation = receiver.operations.get(operationId(method));
     if (!operation || operation.kind === 'sub') refuseCall(`${name} has no @cmd, @qry or @index ${method}`);

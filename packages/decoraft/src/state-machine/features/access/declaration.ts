@@ -1,7 +1,7 @@
 /** Reads and validates `StateMachine.access`. */
 import { DecoraftError, isPublic, isTrusted } from '../../../base/index.js';
 import { isIndex } from '../../../protocol/index.js';
-import { getEntityOptions } from '../../api/entities.js';
+import { isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { getOperations } from '../../replica/machines/definition.js';
 
@@ -30,7 +30,7 @@ const needsRule = (roles: readonly string[] = []): boolean => !roles.every(isTru
 
 function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDeclared>): string | undefined {
   const access: unknown = getAccess(machine);
-  if (!getEntityOptions(machine))
+  if (!isEntities(machine))
     return access === undefined || access === 'everybody'
       ? undefined
       : `needs a key; register the class with entities(${machine.constructor.name})`;

@@ -171,6 +171,6 @@ const hasRule = ({ instance }: RegisteredMachine): boolean => typeof getAccess(i
 
 function describe({ key, machine, method, range }: AccessRequest): string {
   if (range) return `list ${machine.name}.${method.name}`;
-  const entity = machine.entityOptions ? `[${JSON.stringify(key?.slice(0, 100) ?? '*')}]` : '';
+  const entity = machine.hasKeys ? `[${JSON.stringify(key?.slice(0, 100) ?? '*')}]` : '';
   return `call ${machine.name}${entity}.${method.name}`;
 }

@@ -13,7 +13,7 @@ import {
   type SessionId,
   type TimerId,
 } from '../../../protocol/index.js';
-import { entities, getEntityOptions } from '../../api/entities.js';
+import { entities, isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
 import type { Invocation } from '../../replica/execution/invocation.js';
@@ -60,9 +60,8 @@ export const NO_EFFECTS: Omit<Output, 'outcome'> = { messages: [], nested: [] };
 /** Returns a new instance with the same arguments or options, for another replica. */
 export function cloneMachine(original: StateMachine): StateMachine {
   const type = original.constructor as new () => StateMachine;
-  const options = getEntityOptions(original);
-  const clone = options
-    ? entities(type, options)
+  const clone = isEntities(original)
+    ? entities(type)
     : constructAsRecorded(type, getArguments(original).encoded, original);
   return copyFormerNames(original, clone);
 }

@@ -89,10 +89,10 @@ export class Workflows implements Feature {
   }
 
   /** Checks the registration of a workflow. Its runs are entities, so this feature holds no instances itself. */
-  checkClass({ entityOptions, id, instance }: RegisteredMachine): void {
+  checkClass({ hasKeys, id, instance }: RegisteredMachine): void {
     if (!(instance instanceof Workflow)) return;
     const { name, retentionMs } = getWorkflowClass(instance);
-    if (!entityOptions)
+    if (!hasKeys)
       throw new DecoraftError('InvalidArgument', `${name} is a workflow; register it with entities(${name})`);
     if (!Number.isFinite(retentionMs) || retentionMs < MIN_RETENTION_MS)
       throw new DecoraftError(

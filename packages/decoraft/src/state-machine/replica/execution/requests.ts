@@ -37,7 +37,7 @@ import type { QuotaNeed, Shortage } from '../common/shortage.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
-  readonly entityOptions?: RegisteredMachine['entityOptions'];
+  readonly hasKeys?: boolean;
   readonly addsData?: RegisteredMachine['addsData'];
 }
 
@@ -259,8 +259,8 @@ export class Requests implements TimerScheduler, Requester {
     totals.messageWeight = weight;
   }
 
-  #createRange({ entityOptions, id, name }: Receiver, selection: RangeSelection): EntityRange {
-    if (entityOptions) return this.#group.machines.getInstances(id).keys!.ranges.create(selection);
+  #createRange({ hasKeys, id, name }: Receiver, selection: RangeSelection): EntityRange {
+    if (hasKeys) return this.#group.machines.getInstances(id).keys!.ranges.create(selection);
     throw new DecoraftError('InvalidArgument', `sendEach: ${name} is a single machine; use this.send`);
   }
 
@@ -275,9 +275,8 @@ export class Requests implements TimerScheduler, Requester {
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `${verb}: ${problem}`);
     };
-    if (receiver.entityOptions && !to?.each) checkEntityKey(name, key);
-    if (!receiver.entityOptions && key !== undefined)
-      refuse(`${name} is a single machine; omit the key ${key}`);
+    if (receiver.hasKeys && !to?.each) checkEntityKey(name, key);
+    if (!receiver.hasKeys && key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
     const table = this.#group.machines.findTable(machine) ?? receiver;
     // The ID comes from the code of the caller: the receiver may have another name in each build.
     const id = to ? operationId(to.firstName) : findCommand(receiver, method)?.id;

@@ -236,10 +236,10 @@ export class LiveResults {
   }
 
   /** If a live query is running, returns the receiver of its reads of an instance. */
-  observe({ entityOptions, id, instance, key }: RegisteredMachine): InstanceObserver | undefined {
+  observe({ hasKeys, id, instance, key }: RegisteredMachine): InstanceObserver | undefined {
     if (key !== undefined) return this.run?.findReads(id)?.observeEntity(key);
     // The template of a class of entities never changes.
-    return entityOptions ? undefined : this.run?.findReads(id)?.observeMachine(instance);
+    return hasKeys ? undefined : this.run?.findReads(id)?.observeMachine(instance);
   }
 
   /** Returns `undefined` if no memo depends on the machine, so that its commands need no tracking. */

@@ -15,7 +15,7 @@ import {
   type Sources,
   type StateTypes,
 } from '../../../protocol/index.js';
-import { getEntityOptions } from '../../api/entities.js';
+import { isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../fields/decoder.js';
 import { assertCopiesAlike } from '../../fields/initial-state.js';
@@ -143,7 +143,7 @@ export function getOperations(machine: StateMachine): OperationTable {
 /** @throws DecoraftError `InvalidArgument` if the instance may have received arguments that were not noted. */
 export function getArguments(machine: StateMachine): Arguments {
   const noted = argumentsByInstance.get(machine);
-  if (noted || getEntityOptions(machine) || !getDefinition(machine.constructor).takesArguments)
+  if (noted || isEntities(machine) || !getDefinition(machine.constructor).takesArguments)
     return noted ?? { values: [], encoded: [] };
   throw createImportError(machine.constructor.name, 'takes arguments, which its group must record;');
 }

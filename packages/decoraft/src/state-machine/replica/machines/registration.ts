@@ -15,7 +15,7 @@ import {
   toEntityTable,
 } from '../../../protocol/index.js';
 import { getMemberTags, getRoles, type MemberTag } from '../../api/decorators.js';
-import { type EntityOptions, getEntityOptions } from '../../api/entities.js';
+import { isEntities } from '../../api/entities.js';
 import { isEvent } from '../../api/event.js';
 import type { StateMachine } from '../../api/machine.js';
 import {
@@ -50,8 +50,8 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'footpri
   readonly id: MachineId;
   readonly name: string;
   readonly instance: StateMachine;
-  /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
-  readonly entityOptions: Required<EntityOptions> | undefined;
+  /** True for entities. {@link instance} is then only a template, unless {@link key} is set too. */
+  readonly hasKeys: boolean;
   readonly key: string | undefined;
   /** Holds the timers of an entity. The group holds those of single machines. */
   readonly timerStore: TimerStore | undefined;
@@ -92,7 +92,7 @@ export function copyMachine<Changes extends object>(
     id: machine.id,
     name: machine.name,
     instance: machine.instance,
-    entityOptions: machine.entityOptions,
+    hasKeys: machine.hasKeys,
     key: machine.key,
     timerStore: machine.timerStore,
     version: machine.version,
@@ -123,7 +123,7 @@ export function copyMachine<Changes extends object>(
 export function validateMachine(
   name: string,
   instance: StateMachine,
-  entityOptions?: Required<EntityOptions>,
+  hasKeys = false,
   formerNames: readonly string[] = [],
 ): RegisteredMachine {
   const className = instance.constructor.name;
@@ -133,20 +133,20 @@ export function validateMachine(
   assertEventsDecorated(className, tags, instance);
   const generated = getOperations(instance);
   assertTableUpToDate(className, tags, generated.operations);
-  const table = entityOptions ? toEntityTable(generated) : generated;
+  const table = hasKeys ? toEntityTable(generated) : generated;
   checkHooks(className, tags, instance);
-  for (const tag of tags.values()) checkCreationOptions(className, tag, entityOptions !== undefined);
+  for (const tag of tags.values()) checkCreationOptions(className, tag, hasKeys);
   const creators = [...tags.values()].filter(({ creates }) => creates).map(({ member }) => member);
   const droppable = [...tags.values()].filter((tag) => tag.dropIfMissing).map(({ member }) => member);
   // One entity must not be able to store a value that stops the snapshots of all.
-  const isTransactional = entityOptions !== undefined || !runsWithoutRollback(instance);
+  const isTransactional = hasKeys || !runsWithoutRollback(instance);
   if (isTransactional) assertNoHiddenState(className, instance);
   const tables = listTables(instance);
   hideTables(instance, tables);
   const named = { name, instance, pending: new PendingFields() };
   assertCopiesAlike(getFields(named), name);
   const initial = encodeMachineState(named);
-  if (entityOptions) checkEntityClass(instance);
+  if (hasKeys) checkEntityClass(instance);
   else adoptState(named, `new ${className}()`);
   const stale = table.state && findStaleField(table.state, instance);
   if (stale !== undefined) {
@@ -158,7 +158,7 @@ export function validateMachine(
   return {
     ...named,
     id: machineId(formerNames[0] ?? name),
-    entityOptions,
+    hasKeys,
     key: undefined,
     timerStore: undefined,
     version: table.version ?? 1,
@@ -183,7 +183,7 @@ export function validateMachine(
       table.operations.flatMap((operation) => {
         const { id, name: member } = operation;
         const schemas = tags.get(member)?.input;
-        const first = entityOptions ? 1 : 0;
+        const first = hasKeys ? 1 : 0;
         return schemas ? [[id, getInputParameters(operation, schemas, `${className}.${member}`, first)]] : [];
       }),
     ),
@@ -199,7 +199,7 @@ export function assertGeneratedMembers(instance: StateMachine): void {
 /** Returns the operations of a machine as clients call them: those of entities take a key. */
 export function getHostedOperations(machine: StateMachine): OperationTable {
   const table = getOperations(machine);
-  return getEntityOptions(machine) ? toEntityTable(table) : table;
+  return isEntities(machine) ? toEntityTable(table) : table;
 }
 
 /** The list of a class does not cover the commands that a subclass adds or overrides. */

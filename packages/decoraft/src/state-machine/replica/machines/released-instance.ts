@@ -5,7 +5,7 @@
  * code.
  */
 import { DecoraftError } from '../../../base/index.js';
-import { entities, getEntityOptions } from '../../api/entities.js';
+import { entities, isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
 import {
@@ -34,12 +34,11 @@ export function createReleasedInstance(original: StateMachine, type: BundledClas
     throw new DecoraftError('InvalidArgument', `${problem}; remove it`);
   }
   const definition = getDefinition(original.constructor);
-  const options = getEntityOptions(original);
-  const released = options
-    ? entities(type, options)
+  const released = isEntities(original)
+    ? entities(type)
     : constructAsRecorded(type, getArguments(original).encoded, original);
   originals.set(released, original);
-  if (!options) forwardFields(original, released, definition);
+  if (!isEntities(original)) forwardFields(original, released, definition);
   return copyFormerNames(original, released);
 }
 
@@ -47,7 +46,7 @@ export function createReleasedInstance(original: StateMachine, type: BundledClas
 export function replaceInstance(old: StateMachine, fresh: StateMachine): void {
   const original = getOriginal(old);
   originals.set(fresh, original);
-  if (!getEntityOptions(original)) forwardFields(original, fresh, getDefinition(original.constructor));
+  if (!isEntities(original)) forwardFields(original, fresh, getDefinition(original.constructor));
 }
 
 /** Returns the instance that the program has registered for a running one. */

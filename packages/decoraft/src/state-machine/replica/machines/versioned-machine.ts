@@ -118,7 +118,7 @@ export class VersionedMachine {
     if (!newest) {
       const instance = createReleasedInstance(original, type);
       const formerNames = before.table.names?.slice(0, -1);
-      newest = this.#options.connect(validateMachine(this.name, instance, before.entityOptions, formerNames));
+      newest = this.#options.connect(validateMachine(this.name, instance, before.hasKeys, formerNames));
     }
     replaceInstance(before.instance, newest.instance);
     this.#newest = newest;
@@ -216,7 +216,7 @@ export class VersionedMachine {
 
   /** Frees the state that a class holds, unless the class is active. */
   freeState(runnable: RegisteredMachine): void {
-    if (runnable === this.#active || runnable.entityOptions) return;
+    if (runnable === this.#active || runnable.hasKeys) return;
     initialRows.delete(runnable.instance);
     resetMachineState(runnable, runnable.initial);
   }
@@ -279,7 +279,7 @@ export class VersionedMachine {
     if (known) return known;
     const instance = constructAsRecorded(type, recorded, this.newest.instance);
     const name = names?.at(-1) ?? this.firstName;
-    const validated = validateMachine(name, instance, this.newest.entityOptions, names?.slice(0, -1));
+    const validated = validateMachine(name, instance, this.newest.hasKeys, names?.slice(0, -1));
     const runnable = this.#options.connect(validated);
     this.#others.push(runnable);
     return runnable;

@@ -6,7 +6,7 @@ import {
   type MachineId,
   machineId,
 } from '../../../protocol/index.js';
-import { getEntityOptions } from '../../api/entities.js';
+import { isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { assertRegisteredAsStated } from '../../api/names.js';
 import { getFormerNames } from '../../api/renamed.js';
@@ -80,9 +80,9 @@ export class MachineRegistry {
   /** See `ReplicaCore.register`. */
   register(name: string, original: StateMachine): void {
     const instance = this.#selectInstance(original);
-    assertRegisteredAsStated(original.constructor, name, getEntityOptions(original) !== undefined);
+    assertRegisteredAsStated(original.constructor, name, isEntities(original));
     const formerNames = getFormerNames(original);
-    const newest = validateMachine(name, instance, getEntityOptions(instance), formerNames);
+    const newest = validateMachine(name, instance, isEntities(instance), formerNames);
     const names = [...formerNames, name];
     for (const each of names) this.#assertUnused(each);
     this.#assertOneRelease(newest);

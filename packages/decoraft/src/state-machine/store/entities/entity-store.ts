@@ -88,13 +88,13 @@ export class EntityStore {
   #largeBytes = LARGE_BYTES;
   #switchCount = 0;
 
-  constructor(core: EntityGroup, machine: VersionedMachine, indexer: MachineIndexes, cacheBytes: number) {
+  constructor(core: EntityGroup, machine: VersionedMachine, indexer: MachineIndexes) {
     this.indexer = indexer;
     this.#core = core;
     this.#ownership = core.features.ownership;
     this.#versions = machine;
     this.#rows = new EntityRows(core.rows.forMachine(machine.id));
-    this.#cache = new EntityCache(core.rows.cache, cacheBytes);
+    this.#cache = new EntityCache(core.rows.cache);
   }
 
   get machine(): RegisteredMachine {

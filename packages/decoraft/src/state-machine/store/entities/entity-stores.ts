@@ -33,11 +33,10 @@ export class EntityStores {
 
   /** Called at registration. Returns `undefined` for a single machine. */
   host(machine: VersionedMachine): Instances | undefined {
-    const { entityOptions } = machine.newest;
-    if (!entityOptions) return undefined;
+    if (!machine.newest.hasKeys) return undefined;
     const { indexes, tables } = this.#core;
     const indexer = indexes.add(tables.getStore(machine.id));
-    const store = new EntityStore(this.#core, machine, indexer, entityOptions.cacheBytes);
+    const store = new EntityStore(this.#core, machine, indexer);
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
