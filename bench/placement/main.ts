@@ -1,6 +1,6 @@
 /**
  * Measures placement with real processes: `npm run bench -- placement [PART…]`. See `PARTS`.
- * Each part takes one to three minutes, except `thousand`, which takes about eight.
+ * Each part takes one to three minutes.
  */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -87,12 +87,17 @@ class Nodes {
     });
   }
 
+  /** Splits the group `g0`. */
+  async split(): Promise<void> {
+    await this.#client!.node(this.addresses[0]!).service('bench').call('split', [], { timeoutMs: LIMIT_MS });
+  }
+
   /** Adds three nodes, and splits the group `g0`. */
   async growAndSplit(): Promise<void> {
     await this.add('def');
     await this.untilBalanced(1);
     const startMs = performance.now();
-    await this.#client!.node(this.addresses[0]!).service('bench').call('split', [], { timeoutMs: LIMIT_MS });
+    await this.split();
     console.log(`  split in ${formatSince(startMs)}: ${describeCounts(await this.untilBalanced(2))}`);
   }
 
@@ -109,10 +114,6 @@ class Nodes {
     return this.processes.map(({ dataDir }) =>
       Number.parseInt(spawnSync('du', ['-sk', dataDir]).stdout.toString()),
     );
-  }
-
-  countLogLines(): number {
-    return sum(this.processes.map(({ output }) => output.split('\n').length - 1));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -148,33 +149,17 @@ async function spread(): Promise<void> {
   );
 }
 
-async function thousand(): Promise<void> {
-  await using nodes = new Nodes({ placed: 1_000 });
-  // Leaders are handed to their preferred nodes meanwhile, so at most moments some group is between two.
-  const untilLed = (seen = new Set<string>()) =>
-    nodes.until('all have had a leader', (all) => {
-      for (const group of all.flatMap(({ led }) => led)) seen.add(group);
-      return seen.size === 1_000;
-    });
-  let startMs = performance.now();
+/** Splits a group into 64 parts on three nodes, and measures them while no client calls. */
+async function idle(): Promise<void> {
+  await using nodes = new Nodes({ placed: 1, hasEntities: true });
   await nodes.add('abc');
-  await untilLed();
-  console.log(`1,000 groups on 3 nodes: all have a leader after ${formatSince(startMs)}`);
-  const before = await nodes.until('all are idle', (all) =>
-    all.every(({ awake, replicas }) => awake === 0 && replicas === 1_000),
-  );
-  console.log(`  all idle after ${formatSince(startMs)}: ${describeCounts(before)}`);
-  const lines = nodes.countLogLines();
+  for (let parts = 1; parts < 64; parts++) await nodes.split();
+  await nodes.untilBalanced(64);
   await pause(10_000);
-  const cpuMs = sum((await nodes.measure()).map((each, at) => each.cpuMs - before[at]!.cpuMs)) / 3;
-  const metrics = await (await fetch(`http://${nodes.addresses[0]}/metrics`)).text();
-  console.log(
-    `  idle: ${(cpuMs / 100).toFixed(1)} % of a core per node, ${nodes.countLogLines() - lines} log lines in 10 s, ` +
-      `${metrics.split('\n').length} lines of metrics, ${Math.round(mean(nodes.measureDiskKibibytes()) / 1_000)} KiB of disk per group`,
-  );
-  startMs = await nodes.restart();
-  await untilLed();
-  console.log(`  after kill -9 of all: all have a leader after ${formatSince(startMs)}`);
+  const before = await nodes.measure();
+  await pause(20_000);
+  const percents = (await nodes.measure()).map(({ cpuMs }, at) => (cpuMs - before[at]!.cpuMs) / 200);
+  console.log(`64 idle parts on 3 nodes: ${list(percents)} % of a core`);
 }
 
 /** Writes and subscribes in each group. Half of the clients are only given the address of the first node. */
@@ -348,7 +333,7 @@ async function messages(): Promise<void> {
 
 const PARTS = {
   spread,
-  thousand,
+  idle,
   scale,
   cost,
   'split-cost': splitCost,

@@ -1,19 +1,19 @@
+import { Counter } from '@decoraft/collections';
 import { connect } from 'decoraft/client';
 import { Member, MEMBER_REGISTRY_NAME, MemberRegistryClient } from 'decoraft/membership';
-import { ClusterAdmin, startNode } from 'decoraft/server';
+import { ClusterAdmin, entities, startNode } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
 
 it('a node finds silent members and places groups while an earlier release of Decoraft is active', async () => {
   const peers = await freePeers(['a']);
-  const groups = { 'shop-*': () => ({ machines: {} }) };
   await using node = await startNode({
     id: 'a',
     peers,
     dataDir: ':memory:',
-    machines: {},
+    machines: { counters: entities(Counter) },
     membership: true,
-    groups,
+    placement: {},
   });
   await using cluster = await connect([node.address]);
   const registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME);
@@ -24,6 +24,5 @@ it('a node finds silent members and places groups while an earlier release of De
   // That release has no command for a member that closes, so the leader must notice the silence.
   await member.close();
   await until('ada is offline', async () => (await registry.member('ada')).member?.isOnline === false);
-  expect(await node.createGroup('shop-1')).toBe(true);
-  await until('the group runs', () => node.groups.has('shop-1'));
+  expect(await node.splitGroup('main')).toEqual(['main--2', 'main--3']);
 });

@@ -37,7 +37,7 @@ export interface VirtualOptions {
   readonly machine?: () => Counter;
   /** Machines of the main group in addition to the counter, by name. */
   readonly machines?: () => Readonly<Record<string, StateMachine>>;
-  /** Names or prefixes of the groups that the cluster places. Each has a counter. */
+  /** Names of the groups that the cluster places. Each has a counter. */
   readonly groups?: readonly string[];
   /** Like `groups`, but added to each node's server with `new RaftService`, so a test can choose their leaders. */
   readonly handMadeGroups?: readonly string[];
@@ -89,7 +89,7 @@ export class VirtualCluster {
   static async start(settings?: Partial<HostSettings>, options?: VirtualOptions): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(settings, options);
     for (const id of Object.keys(PEERS)) await cluster.startNode(id);
-    for (const name of options?.groups?.filter((key) => !key.endsWith('*')) ?? [])
+    for (const name of options?.groups ?? [])
       for (const { groups } of cluster.nodes.values())
         await cluster.until(`${name} has a leader`, () => groups.get(name)?.leader);
     return cluster;

@@ -231,12 +231,8 @@ export const COMMANDS_BY_HEADING: Readonly<
       },
     },
     group: {
-      summary: 'Create and split Raft groups, and resolve their faults.',
+      summary: 'Split Raft groups, and resolve their faults.',
       subcommands: {
-        create: {
-          summary: 'Create a placed group.',
-          load: async () => (await import('./cluster/placement.js')).createGroupCommand,
-        },
         split: {
           summary: 'Divide the entities of a group in two.',
           load: async () => (await import('./cluster/placement.js')).splitCommand,

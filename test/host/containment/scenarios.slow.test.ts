@@ -298,8 +298,8 @@ describe('between a call and its verdict', () => {
 });
 
 it('the table of placed groups has no limits', async () => {
-  const world = await ScriptedCluster.start({}, { groups: ['room-*'] });
+  const world = await ScriptedCluster.start({}, { groups: ['rooms'] });
   world.heavyMethods = /^decoraft\./;
-  await world.cluster.during(world.cluster.assembled('a').createGroup('room-1'));
+  await world.cluster.during(world.cluster.assembled('a').setDraining('a', false));
   expect(world.runs).toEqual([]);
 });

@@ -56,7 +56,7 @@ test('no caller is blamed when the leader of a placed group stops, and its node 
 
 test('messages continue when the leader of the receiving part vanishes', async () => {
   const machines = () => ({ boxes: entities(Box) });
-  const { cluster, connect, measure, vanish } = await startRig({}, { groups: ['unused-*'], machines });
+  const { cluster, connect, measure, vanish } = await startRig({}, { groups: [], machines });
   const parts = await cluster.during(cluster.assembled('a').splitGroup('main'));
   const child = parts.find((name) => name !== 'main')!;
   await cluster.pass(3_000);

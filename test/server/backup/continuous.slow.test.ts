@@ -119,9 +119,8 @@ describe('a continuous backup', () => {
     expect(await restored()).toEqual([{ value: 51, ranges: 1 }]);
   });
 
-  it('includes groups that start later, and the last commands before all nodes close', async () => {
-    const { add, cluster, restored } = await start({ intervalMs: 3_600_000 }, COMPACTING, ['late*']);
-    await cluster.during(cluster.assembled('a').createGroup('late'));
+  it('includes placed groups, and the last commands before all nodes close', async () => {
+    const { add, cluster, restored } = await start({ intervalMs: 3_600_000 }, COMPACTING, ['late']);
     await cluster.during(new CounterClient(await cluster.connect({ group: 'late' }), 'counter').add(7));
     await cluster.pass(500);
     await add(3);

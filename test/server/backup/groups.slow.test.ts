@@ -37,8 +37,8 @@ it('one backup holds all groups, and leaves the location of a continuous backup 
 describe('while a backup is taken,', () => {
   /** Runs `change` when the backup has listed the groups, and stored the first. */
   async function backUpDuring(change: (node: DecoraftNode) => Promise<unknown>) {
-    const { shop } = createCode().groups;
-    const [groups, peers] = [{ shop, 'late*': shop }, await freePeers(['a'])];
+    const { groups } = createCode();
+    const peers = await freePeers(['a']);
     await using node = await start({ dataDir: ':memory:', groups, peers });
     await using cluster = await signIn(node);
     await getPurses(cluster).get('1').add(5);
@@ -56,14 +56,6 @@ describe('while a backup is taken,', () => {
     expect(await query(copy)).toEqual(await query(cluster));
     return saved;
   }
-
-  it('a new group is added to it', { tags: 'slow' }, async () => {
-    const saved = await backUpDuring(async (node) => {
-      await node.createGroup('late');
-      await expect.poll(() => node.groups.get('late')?.isServing).toBe(true);
-    });
-    expect(saved.map(({ group }) => group)).toEqual(['shop', 'main', 'late']);
-  });
 
   it('a split leaves it restorable', { tags: 'slow' }, async () => {
     const saved = await backUpDuring((node) => node.splitGroup('shop'));

@@ -176,20 +176,20 @@ describe('several Raft groups on one port', () => {
 });
 
 describe('an invalid group is rejected by name', () => {
-  it.each(['', '..', 'a/b', 'Orders', 'x'.repeat(65), '-x', 'a b', '__proto__'])('%j', async (name) => {
-    const node = await startAlone({ '*': orders });
-    const refusal = {
-      code: 'InvalidArgument',
-      message: expect.stringContaining(JSON.stringify(name)) as unknown,
-    };
-    await expect(node.createGroup(name)).rejects.toMatchObject(refusal);
-    await expect(start('b', { groups: { [name]: orders } })).rejects.toMatchObject({
-      code: 'InvalidArgument',
-    });
-    const client = await toCluster();
-    expect(() => client.group(name)).toThrow(JSON.stringify(name));
-    await expect(connect([node.address], { group: name })).rejects.toMatchObject(refusal);
-  });
+  it.each(['', '..', 'a/b', 'Orders', 'x'.repeat(65), '-x', 'a b', '__proto__', 'a-*'])(
+    '%j',
+    async (name) => {
+      await startAlone({ orders });
+      const refusal = {
+        code: 'InvalidArgument',
+        message: expect.stringContaining(JSON.stringify(name)) as unknown,
+      };
+      await expect(start('b', { groups: { [name]: orders } })).rejects.toMatchObject(refusal);
+      const client = await toCluster();
+      expect(() => client.group(name)).toThrow(JSON.stringify(name));
+      await expect(connect([node.address], { group: name })).rejects.toMatchObject(refusal);
+    },
+  );
 
   const withOptions = (options: object) => ({ groups: { x: () => ({ ...orders(), ...options }) } });
 

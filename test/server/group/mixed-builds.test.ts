@@ -18,13 +18,14 @@ const createNew = () => ({
 it('groups that are founded during a rolling update run on both builds', { tags: 'slow' }, async () => {
   const [world, onFatal] = [new VirtualCluster(), vi.fn()];
   onTestFinished(() => world.close());
+  const names = ['t-1', 't-2', 't-3'];
   for (const id of 'abc') {
     const create = id === 'c' ? createOld : createNew;
-    await world.startNode(id, { groups: { 't-*': () => ({ machines: create(), onFatal }) } });
+    const describe = () => ({ machines: create(), onFatal });
+    await world.startNode(id, { groups: Object.fromEntries(names.map((name) => [name, describe])) });
   }
   const cluster = await world.connect();
-  for (const group of ['t-1', 't-2', 't-3']) {
-    await world.during(world.assembled('a').createGroup(group));
+  for (const group of names) {
     for (const name of ['changed', 'extended'])
       await world.during(new AccountClient(cluster.group(group), name).deposit(1));
   }

@@ -15,7 +15,7 @@ import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.
 import { freePeers } from '../../support/node-process.js';
 
 const placing = {
-  groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) },
+  groups: { 'tenant-1': () => ({ machines: { counter: new Counter() } }) },
   placement: { zone: 'north' },
 };
 
@@ -45,7 +45,6 @@ it(
     const address = cluster.peers['a']!;
     vi.stubEnv('DECORAFT_SECRET', cluster.secret);
     vi.stubEnv('DECORAFT_ADDRESSES', address);
-    expect(await decoraft('group create tenant-1')).toBe('0: Created the group tenant-1.');
     await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual(['tenant-1']);
     await cluster.start('d', { ...placing, peers: await freePeers(['d']), join: [address] });
     expect(await decoraft('member drain a --timeout 100')).toMatch(/^0: .*a is empty/s);
@@ -86,7 +85,7 @@ it(
       new PlacementTableClient(user, PLACEMENT_NAME, PATIENT).drain('b', [], 0),
     ).rejects.toMatchObject(refusal);
     await expect(
-      new PlacementServiceClient(user, PLACEMENT_NAME, PATIENT).createGroup('tenant-2'),
+      new PlacementServiceClient(user, PLACEMENT_NAME, PATIENT).startSplit('tenant-1'),
     ).rejects.toMatchObject(refusal);
     expect(await new CounterClient(user.group('tenant-1'), 'counter', PATIENT).add(1)).toBe(6);
   },
@@ -100,7 +99,6 @@ it(
     onTestFinished(() => cluster.close());
     const ids = ['a', 'b', 'c', 'd'];
     await cluster.startAll(placing, ids);
-    await cluster.nodes.get('a')!.createGroup('tenant-1');
     const readGroup = async () => (await cluster.nodes.get('a')!.getPlacement()).groups[0];
     await expect.poll(async () => (await readGroup())?.leader, POLL).toBeTruthy();
     const [host] = (await readGroup())!.nodes;
@@ -126,7 +124,6 @@ it(
       await using client = (await cluster.connect({ secret: cluster.secret })).client;
       return await new CounterClient(client.group('tenant-1'), 'counter', PATIENT).add(1);
     };
-    await cluster.nodes.get('a')!.createGroup('tenant-1');
     await add();
     for (const group of ['main', 'tenant-1']) {
       const admin = new ClusterAdmin({
@@ -161,7 +158,6 @@ it('passes on more streams than one connection of a client may open', { tags: 'l
   onTestFinished(() => cluster.close());
   await cluster.startAll({ ...placing, tuning: { limits: { maxStreams: 2 } } }, ['a', 'b', 'c', 'd']);
   const node = cluster.nodes.get('a')!;
-  await node.createGroup('tenant-1');
   const readGroup = async () => (await node.getPlacement()).groups[0];
   await expect.poll(async () => (await readGroup())?.leader, POLL).toBeTruthy();
   const { nodes } = (await readGroup())!;

@@ -3,14 +3,15 @@ import type { Dialer } from 'decoraft/internal/rpc';
 import { Member, Observer } from 'decoraft/membership';
 import { forceNewCluster, type PlacementOverview, planForcedCluster } from 'decoraft/internal/server';
 import type { NodeDescription } from 'decoraft/parts';
-import type { PlacementOptions } from 'decoraft/server';
+import { entities, type PlacementOptions } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const describeGroup = () => ({ machines: { counter: new Counter() } });
-const GROUPS = { orders: describeGroup, 'tenant-*': describeGroup };
+const declare = (...names: string[]) => Object.fromEntries(names.map((name) => [name, describeGroup]));
+const GROUPS = declare('orders');
 const SEEDS = ['host-a:1', 'host-b:1', 'host-c:1'];
 
 type Options = PlacementOptions & Pick<NodeDescription, 'groups'>;
@@ -83,9 +84,8 @@ describe('placed groups', () => {
     'spread over new nodes and leave drained ones, while a client behind one address notices nothing',
     { tags: 'slow' },
     async () => {
-      await createCluster('abc');
-      for (const name of ['tenant-1', 'tenant-2', 'tenant-3'])
-        await cluster.during(cluster.assembled('b').createGroup(name));
+      const groups = declare('orders', 'tenant-1', 'tenant-2', 'tenant-3');
+      await createCluster('abc', { groups });
       const counter = new CounterClient((await connectOnlyTo('a')).group('orders'), 'counter');
       const [events, values]: [number[], number[]] = [[], []];
       await cluster.during(counter.onChanged((value) => events.push(value)));
@@ -100,7 +100,7 @@ describe('placed groups', () => {
       };
       const writing = write();
 
-      await start('def');
+      await start('def', { groups });
       const grown = await settle(
         (overview) =>
           /^(?:\w2 ?){6}$/.test(describeNodes(overview)) &&
@@ -156,19 +156,18 @@ describe('placed groups', () => {
   );
 
   it('resume after a restart, and serve while main has no leader', { tags: 'slow' }, async () => {
-    await createCluster('abcde');
-    expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(true);
-    expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(false);
+    const options = { groups: declare('orders', 'tenant-1') };
+    await createCluster('abcde', options);
     const { groups } = await settle(({ nodes }) => nodes.every(({ replicas }) => replicas > 0));
     const add = async (through: string) =>
       cluster.during(new CounterClient((await connectOnlyTo(through)).group('tenant-1'), 'counter').add(1));
     await add('a');
     await cluster.closeNode(...'abcde'.split(''));
     const [first = '', second = ''] = groups.find(({ name }) => name === 'tenant-1')!.nodes;
-    await start(first + second);
+    await start(first + second, options);
     expect(await add(first)).toBe(2);
     expect(cluster.node(first).leader).toBeUndefined();
-    await start('abcde'.replace(first, '').replace(second, ''));
+    await start('abcde'.replace(first, '').replace(second, ''), options);
   });
 
   it('are deleted after a restart, if the node stopped between their departure and their deletion', async () => {
@@ -291,9 +290,6 @@ describe('placed groups', () => {
     await start('d');
     await cluster.during(cluster.assembled('a').setDraining('a', true));
     await settleAt('a0 B1 C1 D1');
-    await expect(cluster.assembled('b').createGroup('other')).rejects.toThrow(
-      'no key of the option groups covers other',
-    );
     await cluster.closeNode('b');
     await expect(cluster.startNode('b')).rejects.toThrow('has a replica of the group orders');
   });
@@ -321,16 +317,16 @@ describe('a node with placed groups', () => {
     expect(await checkReadiness('c')).toEqual([expect.stringContaining('group orders')]);
   });
 
-  it('stays ready while a group is created', async () => {
-    await createCluster('abc');
+  it('stays ready while a split creates a group', async () => {
+    await createCluster('abc', { groups: { orders: () => ({ machines: { sold: entities(Counter) } }) } });
     await settle();
     await cluster.pass(1_000, 50);
-    const creating = cluster.assembled('a').createGroup('tenant-1');
-    while (!cluster.assembled('c').groups.get('tenant-1')?.leader) {
+    const splitting = cluster.assembled('a').splitGroup('orders');
+    while (!cluster.assembled('c').groups.get('orders--2')?.leader) {
       expect(await checkReadiness('c')).toEqual([]);
       await cluster.pass(10);
     }
-    await cluster.during(creating);
+    await cluster.during(splitting);
   });
 
   it('stays ready while a group hands over its leadership', async () => {
@@ -373,15 +369,15 @@ describe('a node with placed groups', () => {
 
 describe('groups that a new node cannot run', () => {
   const placement = { replaceAfterMs: 2_000 };
-  const withOld = { ...placement, groups: { ...GROUPS, 'old-*': describeGroup } };
+  const old = declare('old-1', 'old-2', 'old-3', 'old-4', 'old-5', 'old-6');
+  const withOld = { ...placement, groups: { ...GROUPS, ...old } };
   const findOrders = async () =>
     (await cluster.during(cluster.assembled('a').getPlacement())).groups.find(
       ({ name }) => name === 'orders',
     );
 
   async function createOldGroups(): Promise<void> {
-    await createCluster('abc', { ...placement, groups: { 'old-*': describeGroup } });
-    for (const at of '123456') await cluster.during(cluster.assembled('a').createGroup(`old-${at}`));
+    await createCluster('abc', { ...placement, groups: old });
     await settle();
   }
 

@@ -9,7 +9,7 @@ import { VirtualCluster } from '../../support/virtual-cluster.js';
 async function fill() {
   const world = await VirtualCluster.start(
     { maxSnapshotBytes: 150_000 },
-    { groups: ['unused-*'], machines: () => ({ seats: entities(Seat) }), limits: () => ({ sessions: 1 }) },
+    { groups: [], machines: () => ({ seats: entities(Seat) }), limits: () => ({ sessions: 1 }) },
   );
   onTestFinished(() => world.close());
   const seats = SeatClient.entities(await world.connect(), 'seats');

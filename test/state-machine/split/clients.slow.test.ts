@@ -133,9 +133,8 @@ describe('splitGroup', () => {
     await expect(cluster.split('chats')).rejects.toThrow('the groups with entities are: chat');
     await expect(cluster.split('main')).rejects.toThrow('has no entities');
     const node = cluster.assembled('a');
-    await expect(cluster.during(node.createGroup('chat--2'))).rejects.toThrow(
-      'like the groups that a split creates',
-    );
+    const groups = { 'chat--2': () => ({ machines: {} }) };
+    await expect(cluster.startNode('z', { groups })).rejects.toThrow('like the groups that a split creates');
     const results = await cluster.during(
       Promise.allSettled([node.splitGroup('chat'), node.splitGroup('chat')]),
     );

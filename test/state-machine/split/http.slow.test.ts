@@ -47,9 +47,8 @@ async function start(groupLimits = {}): Promise<void> {
 const describeChat = (groupLimits: object) => ({ machines: createMachines(), groupLimits });
 
 describe('HTTP on a split group', () => {
-  it.for(['chat', 'ch*'])('never denies an entity of %s while the nodes restart', async (pattern) => {
-    cluster = await SplitCluster.create('abcd', { groups: { [pattern]: () => describeChat({}) } });
-    await cluster.during(cluster.assembled('a').createGroup('chat'));
+  it('never denies an entity while the nodes restart', async () => {
+    cluster = await SplitCluster.create('abcd', { groups: { chat: () => describeChat({}) } });
     await cluster.pass(3_000);
     await cluster.split();
     await post(MOVES, 'kept');

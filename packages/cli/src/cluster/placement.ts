@@ -12,17 +12,6 @@ const NAMED_GROUPS = 10;
 const SEE_SPLIT = 'Run `decoraft status` to see whether the split has begun: a repetition would split again.';
 const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `groups` or `placement`.' };
 
-export const createGroupCommand = defineClusterCommand({
-  description:
-    'Creates a group that a prefix in the option `groups` covers. The cluster chooses its nodes. Safe to repeat.',
-  define: (command) => command.argument('<name>'),
-  nextSteps: NEXT_STEPS,
-  run: withAdmin(async (admin, { positionals: [group = ''], report }) => {
-    const created = await admin.createGroup(group);
-    report({ group, created }, [created ? `Created the group ${group}.` : `The group ${group} exists.`]);
-  }),
-});
-
 export const splitCommand = defineClusterCommand({
   description:
     'Moves half of the entities of a group to a new placed group while clients continue, and returns when that ' +

@@ -63,7 +63,8 @@ export function Placement({ cluster }: Pick<ViewProps, 'cluster'>) {
             ['Commands/s', 'number medium', (group) => formatNumber(Math.round(group.commandsPerSecond))],
           ]}
         >
-          There are none yet. Run <code>decoraft group create NAME</code>.
+          There are none yet. Declare one in the option <code>groups</code>, or run{' '}
+          <code>decoraft group split main</code>.
         </Table>
         {shareOfMain && <p>{`main is split, and holds ${shareOfMain} of its keys itself.`}</p>}
       </section>

@@ -85,8 +85,6 @@ export interface ServedTarget extends ApiTarget {
 export interface HttpApiOptions extends CallersOptions {
   /** Returns the same array while nothing has changed. The first target with a name is the default. */
   readonly getTargets: () => readonly ServedTarget[];
-  /** Resolves when the targets include all groups that exist. Rejects with `Unavailable`. */
-  readonly catchUp: () => Promise<void>;
   readonly origins: readonly string[];
   /** Whether the `Host` of a request cannot be a name of an attacker, and no proxy has hidden it. */
   readonly isOwnHost: (request: ApiRequest) => boolean;
@@ -252,7 +250,9 @@ export class HttpApi implements HttpHandlers {
       await cluster.service(REFLECTION_SERVICE).call('list');
       return { status: 200, headers: JSON_HEADERS, body: this.#getRoutes().document };
     }
-    const { entity, route } = this.#getRoutes().find(request) ?? (await this.#findLate(request));
+    const match = this.#getRoutes().find(request);
+    if (!match) throw createPathError(request.path);
+    const { entity, route } = match;
     const { access, methods, operation, target } = route;
     checkMethod(request, methods);
     const kind = target.group ? (operation.kind as OperationKind) : 'rpc';
@@ -282,14 +282,6 @@ export class HttpApi implements HttpHandlers {
   #getRoutes(): Routes {
     const targets = this.#options.getTargets();
     return this.#routes?.targets === targets ? this.#routes : (this.#routes = new Routes(targets));
-  }
-
-  /** A node that starts or lags lacks groups, and callers do not retry a 404. */
-  async #findLate(request: ApiRequest): Promise<Match> {
-    await this.#options.catchUp();
-    const match = this.#getRoutes().find(request);
-    if (match) return match;
-    throw createPathError(request.path);
   }
 
   #describeStream(call: ApiCall): StreamOptions {

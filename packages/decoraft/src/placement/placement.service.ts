@@ -6,7 +6,6 @@ export interface PlacementHost {
   readonly label: NodeLabel;
   reportLeaders(): Promise<readonly LeaderReport[]>;
   getOverview(): Promise<PlacementOverview>;
-  createGroup(name: string): Promise<boolean>;
   startSplit(name: string): Promise<readonly string[]>;
   setDraining(node: string, isDraining: boolean): Promise<void>;
 }
@@ -35,11 +34,6 @@ export class PlacementService extends RpcService {
   /** Combines this node's copy of the table with the reports of all nodes. Needs no leader. */
   @rpc overview(): Promise<PlacementOverview> {
     return this.#host.getOverview();
-  }
-
-  /** @returns False if the group exists. */
-  @rpc createGroup(name: string): Promise<boolean> {
-    return this.#host.createGroup(name);
   }
 
   /** See `DecoraftNode.splitGroup`, but does not wait for the end. @returns The names of the new groups. */

@@ -130,16 +130,3 @@ export function selectGroups(groups: readonly GroupOverview[], limit: number): r
     .slice(0, limit)
     .toSorted((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
 }
-
-/** Returns the value for a group in the option `groups`: by its name, or else by its longest prefix. */
-export function findDeclaration<Value>(
-  groups: Readonly<Record<string, Value>>,
-  name: string,
-): Value | undefined {
-  const prefixes = Array.from(
-    { length: name.length + 1 },
-    (_, cut) => `${name.slice(0, name.length - cut)}*`,
-  );
-  const key = [name, ...prefixes].find((each) => Object.hasOwn(groups, each));
-  return key === undefined ? undefined : groups[key];
-}

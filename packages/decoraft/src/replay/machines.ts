@@ -1,5 +1,5 @@
 import { createInstances, DecoraftError, type InstancesOrFactories } from '../base/index.js';
-import { findDeclaration, PLACEMENT_NAME, PlacementTable } from '../placement/index.js';
+import { PLACEMENT_NAME, PlacementTable } from '../placement/index.js';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '../protocol/index.js';
 import { selectEntities, type StateMachine } from '../state-machine/index.js';
 
@@ -36,7 +36,7 @@ export function findMachines(node: NodeMachines, group: string): GroupInstances 
     return { machines: selectEntities(findMachines(node, getRootGroup(group)).machines), membership: false };
   const { groups = {}, machines, membership = false } = node;
   const findOther = (): GroupMachines | undefined => {
-    const create = findDeclaration(groups, group);
+    const create = Object.hasOwn(groups, group) ? groups[group] : undefined;
     if (create === undefined || typeof create === 'function') return create?.(group);
     const message = `groups.${group} must be a function, such as () => ({ machines }), got ${typeof create}`;
     throw new DecoraftError('InvalidArgument', message);

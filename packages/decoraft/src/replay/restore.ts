@@ -5,7 +5,7 @@ import {
   createRestoredSnapshot,
   readNodeSnapshot,
 } from '../host/index.js';
-import { findDeclaration, type PlacementTable } from '../placement/index.js';
+import type { PlacementTable } from '../placement/index.js';
 import {
   DEFAULT_GROUP,
   getRootGroup,
@@ -264,7 +264,7 @@ async function restoreGroup(group: string, target: Target, options: Restore): Pr
 function resetTable(table: PlacementTable, { address, cut, groups = {}, id, skip = [] }: Restore): void {
   const missing = table
     .view()
-    .groups.filter(({ name, split }) => !split && table.isFounded(name) && findDeclaration(groups, name))
+    .groups.filter(({ name, split }) => !split && table.isFounded(name) && Object.hasOwn(groups, name))
     .flatMap(({ name }) => (cut.has(name) || skip.includes(name) ? [] : name));
   if (missing.length > 0) {
     const message = `the backup lacks groups of the cluster: ${missing.join(', ')}; add their folders, or let them start empty with --skip ${[...skip, ...missing].join(',')}`;

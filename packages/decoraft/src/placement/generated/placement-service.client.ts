@@ -37,14 +37,6 @@ export class PlacementServiceClient extends ServiceClient {
   }
 
   /**
-   * @returns False if the group exists.
-   * @see {@link PlacementService.createGroup}
-   */
-  createGroup(name: string): Promise<boolean> {
-    return this.unary('createGroup', [name]);
-  }
-
-  /**
    * See `DecoraftNode.splitGroup`, but does not wait for the end. @returns The names of the new groups.
    * @see {@link PlacementService.startSplit}
    */

@@ -7,7 +7,6 @@ service PlacementService
 rpc label(): NodeLabel
 rpc leaders(): LeaderReport[]
 rpc overview(): PlacementOverview
-rpc createGroup(name: string): boolean
 rpc startSplit(name: string): string[]
 rpc setDraining(node: string, isDraining: boolean): void
 type GroupOverview = { name: string; nodes: string[]; joining: string[]; leaving: string[];

@@ -409,11 +409,6 @@ export class ClusterAdmin {
     return new Eraser(subject, { call, clock: systemClock, group, timeoutMs });
   }
 
-  /** See `DecoraftNode.createGroup`. */
-  createGroup(name: string): Promise<boolean> {
-    return this.#callPlacement((service) => service.createGroup(name));
-  }
-
   /** Like `DecoraftNode.splitGroup`, but resolves at the start. {@link getPlacement} shows the progress. */
   startSplit(name: string): Promise<readonly string[]> {
     return this.#callPlacement((service) => service.startSplit(name));

@@ -118,16 +118,6 @@ export interface DecoraftNode {
    */
   readonly groups: ReadonlyMap<string, RaftService>;
   /**
-   * Creates a group that a prefix in the option `groups` covers. The cluster chooses its nodes, and starts it
-   * again after restarts. Clients can call it at once through any node; their calls wait until it runs.
-   *
-   * @param name Lowercase letters, digits, dashes and underscores. Also names its directory and service.
-   * @returns False if the group exists.
-   * @throws DecoraftError `InvalidArgument` if no key covers the name; `Unavailable` or `Indeterminate` if
-   *   `main` has no leader for 25 s; `SchemaMismatch` while a node runs without `groups`.
-   */
-  createGroup(name: string): Promise<boolean>;
-  /**
    * Divides the entities of a group in two while clients continue. A new placed group receives half of the
    * keys. `main` runs on every node, so it gives all its entities to two new groups. Groups never merge.
    *
@@ -135,16 +125,17 @@ export interface DecoraftNode {
    *   the part with the most keys. The name of such a part, `rooms--2`, selects that one.
    * @returns The names of the new groups, when they serve their keys. Waits without a limit.
    * @throws DecoraftError `NotFound`; `InvalidArgument` if the group has no entities, has 64 parts, or is in
-   *   another split or an upgrade; `Cancelled` if this node closes; also like {@link createGroup}. After
-   *   `Cancelled` or `Indeterminate`, {@link getPlacement} shows whether the split continues.
+   *   another split or an upgrade; `Cancelled` if this node closes; `Unavailable` or `Indeterminate` if `main` has no
+   *   leader for 25 s; `SchemaMismatch` while a node runs without `groups` or `placement`. After `Cancelled` or
+   *   `Indeterminate`, {@link getPlacement} shows whether the split continues.
    */
   splitGroup(name: string): Promise<readonly string[]>;
   /**
    * Starts to move all placed groups and the vote in `main` off a node, or lets it receive groups again.
    * Resolves when the table has the change; {@link getPlacement} shows the progress.
    *
-   * @throws DecoraftError `NotFound`; `InvalidArgument` if too few nodes would remain; also like
-   *   {@link createGroup}.
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if too few nodes would remain; like {@link splitGroup} if
+   *   `main` has no leader.
    */
   setDraining(id: string, isDraining: boolean): Promise<void>;
   /**
@@ -224,7 +215,6 @@ export async function assembleNode(
     server,
     groups: groups.all,
     listServed,
-    placement,
     origins: node.origins ?? [],
     insecure: server.options.insecure,
   });
@@ -251,7 +241,6 @@ export async function assembleNode(
   return {
     raft,
     groups: groups.all,
-    createGroup: async (name) => usePlacement().createGroup(name),
     splitGroup: async (name) => usePlacement().splitGroup(name),
     setDraining: async (id, isDraining) => usePlacement().setDraining(id, isDraining),
     getPlacement: async () => usePlacement().getOverview(),

@@ -8,7 +8,6 @@ import type { ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
 import { isOwnHost } from '../monitoring/monitor.js';
-import type { NodePlacement } from '../placement/node-placement.js';
 
 interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;
@@ -16,12 +15,11 @@ interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly groups: ReadonlyMap<string, RaftService>;
   /** Returns the groups of this node, and those that it relays. */
   readonly listServed: () => readonly ServedGroup[];
-  readonly placement: Pick<NodePlacement, 'catchUp' | 'groupCount'> | undefined;
   readonly origins: readonly string[];
   readonly insecure: boolean;
 }
 
-export function createHttpApi({ groups, insecure, listServed, placement, ...options }: HttpOptions): HttpApi {
+export function createHttpApi({ groups, insecure, listServed, ...options }: HttpOptions): HttpApi {
   const { server } = options;
   let known: { readonly revision: string; readonly targets: readonly ServedTarget[] } | undefined;
   return new HttpApi({
@@ -30,12 +28,11 @@ export function createHttpApi({ groups, insecure, listServed, placement, ...opti
       const [main] = groups.values();
       return main?.members.find(({ id }) => id === main.id)?.address ?? server.address;
     },
-    catchUp: async () => placement?.catchUp(),
     getTargets() {
       let draftCount = 0;
       for (const { replica } of groups.values()) draftCount += replica.machines.refreshed.length;
       // A group is a service too.
-      const revision = `${server.revision}/${groups.size}/${placement?.groupCount}/${draftCount}`;
+      const revision = `${server.revision}/${groups.size}/${draftCount}`;
       if (known?.revision !== revision) known = { revision, targets: listTargets(server, listServed()) };
       return known.targets;
     },

@@ -83,10 +83,9 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly membership?: boolean;
   /**
-   * Further Raft groups, each with its own log, which the cluster spreads over its nodes. Must be the same on
-   * all nodes. A key such as `orders` creates that group. A key such as `tenant-*` covers the groups with that
-   * prefix, which `DecoraftNode.createGroup` creates; the longest prefix applies. A function may be called at
-   * any time, and must return new machines each time. Implies `placement: {}`.
+   * Further Raft groups by name, each with its own log, which the cluster spreads over its nodes. Must be the same
+   * on all nodes. A name has lowercase letters, digits, dashes and underscores. A function may be called at any time,
+   * and must return new machines each time. Implies `placement: {}`.
    */
   readonly groups?: Readonly<Record<string, (name: string) => GroupDescription>>;
   /**

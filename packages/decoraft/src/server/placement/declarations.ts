@@ -1,7 +1,6 @@
 import { createInstances, DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
 import { checkNodeSettings, resolveSettings } from '../../host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
-import { findDeclaration } from '../../placement/index.js';
 import {
   assertNotChildGroup,
   checkGroupLimitOptions,
@@ -31,39 +30,34 @@ export const GROUP_TYPES = {
 
 const GROUP = is.options<GroupDescription>({ ...GROUP_TYPES, onReplica: is.callback }, ['machines']);
 
-const isPattern = (key: string): boolean => key.endsWith('*');
-
 type Groups = Readonly<Record<string, (name: string) => GroupDescription>>;
 
-/** The groups that the option `groups` declares, by name or by prefix, and the children of splits. */
+/** The groups that the option `groups` declares, and the children of splits. */
 export class Declarations {
-  /** The groups that are declared by name. */
   readonly names: readonly string[];
   readonly #groups: Groups;
   readonly #main: GroupDescription;
   readonly #served = new Map<string, ServedGroup>();
 
-  /** @throws DecoraftError `InvalidArgument` for an invalid key, and like {@link check} for each name. */
+  /** @throws DecoraftError `InvalidArgument` for an invalid name or description. */
   constructor(groups: Groups, main: GroupDescription) {
-    const keys = Object.keys(groups);
     this.#groups = groups;
     this.#main = main;
-    keys.forEach(assertNotChildGroup);
-    this.names = keys.filter((key) => !isPattern(key)).map(checkGroupName);
-    for (const pattern of keys.filter(isPattern)) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
-    for (const name of this.names) this.check(name);
+    this.names = Object.keys(groups).map(checkGroupName);
+    this.names.forEach(assertNotChildGroup);
+    for (const name of this.names) this.#check(name);
     assertDistinctIds([DEFAULT_GROUP, ...this.names]);
   }
 
   covers(name: string): boolean {
     if (isChildGroup(name)) return getRootGroup(name) === DEFAULT_GROUP || this.covers(getRootGroup(name));
-    return findDeclaration(this.#groups, name) !== undefined;
+    return Object.hasOwn(this.#groups, name);
   }
 
   /**
    * Returns new machines for a group.
    *
-   * @throws DecoraftError `InvalidArgument` if no key covers the name, or the description is invalid.
+   * @throws DecoraftError `InvalidArgument` if the group is not declared, or the description is invalid.
    */
   describe(name: string): GroupDescription {
     if (name === DEFAULT_GROUP) {
@@ -77,12 +71,11 @@ export class Declarations {
           : this.describe(getRootGroup(name));
       return { ...root, machines: selectEntities(root.machines), membership: false };
     }
-    const create = findDeclaration(this.#groups, checkGroupName(name));
-    if (!create) {
-      const message = `no key of the option groups covers ${name}; add '${name}' or a prefix with *, on all nodes`;
+    if (!this.covers(name)) {
+      const message = `the option groups lacks the group ${name}; add it on all nodes`;
       throw new DecoraftError('InvalidArgument', message);
     }
-    const group = create(name);
+    const group = this.#groups[name]!(name);
     parseOptions(`group ${name}`, GROUP, group);
     return group;
   }
@@ -97,7 +90,7 @@ export class Declarations {
    *
    * @throws DecoraftError `InvalidArgument` for invalid machines, settings or limits, and like {@link describe}.
    */
-  check(name: string): void {
+  #check(name: string): void {
     const group = this.describe(name);
     checkNodeSettings(group.settings);
     resolveSettings({ ...this.#main.settings, ...group.settings });

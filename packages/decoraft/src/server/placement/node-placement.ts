@@ -16,7 +16,7 @@ import {
   PlacementService,
   PlacementTable,
 } from '../../placement/index.js';
-import { type GroupMember, isChildGroup } from '../../protocol/index.js';
+import type { GroupMember } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { findLeaderProblems } from '../group/leader-problems.js';
@@ -135,37 +135,17 @@ export class NodePlacement implements PlacementHost {
     return this.#replicas.findProblems();
   }
 
-  /** Lists the placed groups that clients name, also those on other nodes, in the same order on every node. */
+  /** Lists the declared groups, also those on other nodes, in the same order on every node. */
   listServed(): readonly ServedGroup[] {
-    // The table lacks the declared groups of a new cluster, but their calls can already wait.
-    const names = [...new Set([...this.#view.table.groups.keys(), ...this.#declarations.names])].filter(
-      (name) => !isChildGroup(name) && this.#declarations.covers(name),
+    const declarations = this.#declarations;
+    return declarations.names.map(
+      (name) => this.#options.groups.all.get(name) ?? declarations.getServed(name),
     );
-    return names.map((name) => this.#options.groups.all.get(name) ?? this.#declarations.getServed(name));
-  }
-
-  /** The size of this node's copy of the table. */
-  get groupCount(): number {
-    return this.#view.table.groups.size;
-  }
-
-  /** Resolves when {@link listServed} has all groups that exist. Rejects with `Unavailable`. */
-  async catchUp(): Promise<void> {
-    const { id } = this.#options.main;
-    const refuse = (): DecoraftError =>
-      createRefusal('Unavailable', `node ${id} may lack groups until it has caught up; retry`);
-    const catchingUp = this.#view.catchUp().catch(() => Promise.reject(refuse()));
-    await withTimeout(this.#options.ports.clock, REPORT_TIMEOUT_MS, catchingUp, refuse);
-  }
-
-  async createGroup(name: string): Promise<boolean> {
-    this.#declarations.check(name);
-    return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
   }
 
   async startSplit(name: string): Promise<readonly string[]> {
     const view = this.#view;
-    // A new cluster first elects a leader, and founds the groups that are declared by name.
+    // A new cluster first elects a leader, and founds the declared groups.
     const isFounded = (group: string): boolean => Boolean(view.table.groups.get(group)?.nodes.length);
     const isReady = (): boolean => view.main.isServing && this.#declarations.names.every(isFounded);
     for (let leftMs = CHANGE_TIMEOUT_MS; leftMs > 0 && !isReady() && !view.closed.aborted; leftMs -= ROUND_MS)
