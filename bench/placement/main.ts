@@ -23,7 +23,6 @@ interface Measures {
   readonly cpuMs: number;
   readonly replicas: number;
   readonly led: readonly string[];
-  readonly awake: number;
   readonly terms: number;
 }
 
@@ -141,8 +140,8 @@ async function spread(): Promise<void> {
   console.log(
     `  after kill -9 of all: ${describeCounts(await nodes.untilBalanced(100))} after ${formatSince(startMs)}`,
   );
-  const before = await nodes.until('all are idle', (all) => all.every(({ awake }) => awake === 0));
-  console.log(`  all idle after ${formatSince(startMs)}`);
+  await pause(5_000);
+  const before = await nodes.measure();
   await pause(20_000);
   console.log(
     `  in the next 20 s: ${describeState(await nodes.measure()) === describeState(before) ? 'no move, no election' : 'CHANGES'}`,

@@ -34,7 +34,6 @@ const node = await startNode({
           cpuMs: (user + system) / 1_000,
           replicas: groups.length,
           led: groups.filter((raft) => raft.isLeader).map((raft) => raft.group),
-          awake: groups.filter((raft) => !raft.isQuiescent).length,
           terms: groups.reduce((sum, raft) => sum + raft.term, 0),
         };
       },

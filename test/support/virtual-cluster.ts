@@ -140,7 +140,7 @@ export class VirtualCluster {
           advertise: node.advertise,
           group,
           storage: this.#getStorage(id, group),
-          settings: { quiesceIdleGroups: true, ...node.settings },
+          settings: { ...node.settings },
           transport: ports.dialer!,
         }),
     );

@@ -36,7 +36,7 @@ async function watch(cluster: VirtualCluster, counter: CounterClient): Promise<(
 }
 
 describe('a leader', () => {
-  it.each([{}, { leaseReads: true }, { quiesceIdleGroups: true }])(
+  it.each([{}, { leaseReads: true }])(
     'whose disk hangs hands over within a second, and may lead when it has recovered: %o',
     async (settings) => {
       const { cluster, counter, disk, leader, monitor } = await startMonitored(settings);
@@ -99,7 +99,7 @@ describe('a leader', () => {
   });
 
   it('whose disk is only slow hands over, and stays sick in an idle group', async () => {
-    const world = await startMonitored({ quiesceIdleGroups: true });
+    const world = await startMonitored();
     const { cluster, counter, disk, leader } = world;
     disk(leader).flushMs = 400;
     for (let count = 0; count < 10; count++) await cluster.during(counter.add(1));

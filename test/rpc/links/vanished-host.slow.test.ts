@@ -72,20 +72,17 @@ test('messages continue when the leader of the receiving part vanishes', async (
   expect(await measure(deliver('after'))).toBeLessThan(TARGET_MS);
 });
 
-test.each([false, true])(
-  'a command continues soon after the election; quiescent: %s',
-  async (isQuiescent) => {
-    const { cluster, connect, measure, vanish } = await startRig({ quiesceIdleGroups: isQuiescent });
-    const counter = new CounterClient((await connect()).client, 'counter');
-    await cluster.during(counter.add(1));
-    await cluster.pass(3_000);
-    vanish('a');
-    const sum = counter.add(1);
-    await cluster.until('another node leads', () => cluster.node('b').isLeader || cluster.node('c').isLeader);
-    expect(await measure(sum)).toBeLessThan(300);
-    expect(await sum).toBe(2);
-  },
-);
+test('a command continues soon after the election', async () => {
+  const { cluster, connect, measure, vanish } = await startRig();
+  const counter = new CounterClient((await connect()).client, 'counter');
+  await cluster.during(counter.add(1));
+  await cluster.pass(3_000);
+  vanish('a');
+  const sum = counter.add(1);
+  await cluster.until('another node leads', () => cluster.node('b').isLeader || cluster.node('c').isLeader);
+  expect(await measure(sum)).toBeLessThan(300);
+  expect(await sum).toBe(2);
+});
 
 test('a new client does not wait for its first address', async () => {
   const { addresses, cluster, connect, vanish } = await startRig();

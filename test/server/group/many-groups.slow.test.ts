@@ -44,28 +44,18 @@ describe('an additional group', () => {
 });
 
 describe('many groups', () => {
-  it(
-    'take turns to campaign, and are only counted in the metrics while they are idle',
-    { tags: 'long' },
-    async () => {
-      const cluster = await VirtualCluster.start({}, { groups: GROUPS });
-      onTestFinished(() => cluster.close());
-      const getGroups = () => GROUPS.map((group) => cluster.node('a', group));
-      await cluster.until('all are quiescent', () => getGroups().every((raft) => raft.isQuiescent));
-      const metrics = await cluster.during(cluster.assembled('a').monitor.collectMetrics());
-      expect(metrics).toContain('decoraft_groups_idle 60');
-      expect(metrics).toContain('decoraft_term{group="main"}');
-      expect(metrics).not.toContain('group-');
-
-      await cluster.closeNode('a', 'b', 'c');
-      await cluster.startNode('a');
-      const countCampaigning = () => getGroups().filter(({ role }) => role === 'pre-candidate').length;
-      await cluster.pass(1_500, 50);
-      expect(countCampaigning()).toBe(32);
-      await cluster.pass(2_000, 50);
-      expect(countCampaigning()).toBe(60);
-      await cluster.startNode('b');
-      await cluster.until('all have a leader', () => getGroups().every(({ leader }) => leader));
-    },
-  );
+  it('take turns to campaign', { tags: 'long' }, async () => {
+    const cluster = await VirtualCluster.start({}, { groups: GROUPS });
+    onTestFinished(() => cluster.close());
+    const getGroups = () => GROUPS.map((group) => cluster.node('a', group));
+    await cluster.closeNode('a', 'b', 'c');
+    await cluster.startNode('a');
+    const countCampaigning = () => getGroups().filter(({ role }) => role === 'pre-candidate').length;
+    await cluster.pass(1_500, 50);
+    expect(countCampaigning()).toBe(32);
+    await cluster.pass(2_000, 50);
+    expect(countCampaigning()).toBe(60);
+    await cluster.startNode('b');
+    await cluster.until('all have a leader', () => getGroups().every(({ leader }) => leader));
+  });
 });

@@ -8,7 +8,7 @@ const SECRET = '12 Secret Street';
 
 /** The secret is in many segments and in a snapshot of each node. */
 async function start(options?: VirtualOptions) {
-  const world = await startWorld({ maxHistoryMs: MAX_MS, quiesceIdleGroups: true }, options);
+  const world = await startWorld({ maxHistoryMs: MAX_MS }, options);
   for (let round = 0; round < 8; round++) await world.write(SECRET.repeat(100));
   for (const { raft } of world.cluster.nodes.values()) await world.cluster.during(raft.takeSnapshot());
   expect(world.findHolders(SECRET)).toEqual(['a', 'b', 'c']);

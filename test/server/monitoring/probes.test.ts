@@ -1,4 +1,4 @@
-import { noopLogger, sleep, VirtualClock } from 'decoraft/internal/base';
+import { noopLogger, VirtualClock } from 'decoraft/internal/base';
 import { GroupMeters } from 'decoraft/internal/host';
 import { connect } from 'decoraft/client';
 import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
@@ -127,25 +127,6 @@ describe('probes', () => {
     expect(await check()).toHaveLength(1);
   });
 
-  it('of a busy node also accept a late read in a group that has just woken', async () => {
-    const groups = ['first', 'second'];
-    const { cluster, connect: connectClient } = await startRig({ quiesceIdleGroups: true }, { groups });
-    const { client } = await connectClient();
-    const { groups: replicas, monitor } = cluster.assembled('b');
-    for (const group of groups)
-      await cluster.until(`${group} is idle`, () => replicas.get(group)?.isQuiescent);
-    // Slow links would cause elections.
-    for (const { groupStatus } of replicas.values())
-      vi.spyOn(groupStatus.node!.reads, 'linearize').mockImplementation(() => sleep(cluster.clock, 1_000));
-    const problemCounts: number[] = [];
-    for (const group of groups) {
-      await cluster.during(new CounterClient(client.group(group), 'counter').add(1));
-      problemCounts.push((await cluster.during(monitor.checkReadiness())).length);
-      await cluster.pass(10_000, 50);
-    }
-    expect(problemCounts).toEqual([1, 0]);
-  });
-
   it('report a stalled disk: not ready at once, and not live after a minute', async () => {
     const { cluster, counter, disk, follower, monitor } = await startMonitored();
     disk(follower).stall();
@@ -185,38 +166,27 @@ describe('probes', () => {
     await cluster.until('d votes', () => cluster.node(leader).status?.configuration.voters.length === 4);
     expect(await check('d')).toEqual([]);
   });
-
-  it('and scrapes do not wake a quiescent group', async () => {
-    const { cluster, leader, monitor } = await startMonitored({ quiesceIdleGroups: true });
-    await cluster.until('the group is quiescent', () => cluster.node(leader).isQuiescent);
-    expect(await cluster.during(monitor(leader).checkReadiness())).toEqual([]);
-    expect(await cluster.during(monitor(leader).collectMetrics())).toContain('voters_up{group="main"} 3');
-    expect(cluster.node(leader).isQuiescent).toBe(true);
-  });
 });
 
 describe('a learner', () => {
-  it.each([{}, { leaseReads: true }, { quiesceIdleGroups: true }])(
-    'stops serving when its cluster is gone: %o',
-    async (settings) => {
-      const { cluster } = await startMonitored(settings);
-      const learner = await cluster.joinNode('d', { learner: true });
-      const counter = new CounterClient(await cluster.connect({}, [cluster.address('d')]), 'counter', {
-        timeoutMs: 2_000,
-      });
-      await cluster.pass(6_000);
-      expect(await cluster.during(counter.current())).toBe(1);
-      for (const id of IDS) await cluster.stopNode(id);
-      await cluster.pass(2_000);
-      expect(learner.isServing).toBe(false);
-      await cluster.pass(5_000);
-      await expect(cluster.during(counter.current())).rejects.toThrow('node d has had no leader for');
-      expect(await cluster.during(counter.with({ consistency: 'local' }).current())).toBe(1);
-      for (const id of IDS) await cluster.startNode(id);
-      await cluster.until('the learner serves', () => learner.isServing);
-      expect(await cluster.during(counter.current())).toBe(1);
-    },
-  );
+  it.each([{}, { leaseReads: true }])('stops serving when its cluster is gone: %o', async (settings) => {
+    const { cluster } = await startMonitored(settings);
+    const learner = await cluster.joinNode('d', { learner: true });
+    const counter = new CounterClient(await cluster.connect({}, [cluster.address('d')]), 'counter', {
+      timeoutMs: 2_000,
+    });
+    await cluster.pass(6_000);
+    expect(await cluster.during(counter.current())).toBe(1);
+    for (const id of IDS) await cluster.stopNode(id);
+    await cluster.pass(2_000);
+    expect(learner.isServing).toBe(false);
+    await cluster.pass(5_000);
+    await expect(cluster.during(counter.current())).rejects.toThrow('node d has had no leader for');
+    expect(await cluster.during(counter.with({ consistency: 'local' }).current())).toBe(1);
+    for (const id of IDS) await cluster.startNode(id);
+    await cluster.until('the learner serves', () => learner.isServing);
+    expect(await cluster.during(counter.current())).toBe(1);
+  });
 });
 
 describe('metrics', () => {

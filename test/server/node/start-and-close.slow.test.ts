@@ -33,7 +33,7 @@ describe('an orderly close', () => {
 
   /** Starts groups that node a leads, and sends commands to the main group. */
   async function start(commands: number, handMadeGroups: readonly string[] = []) {
-    cluster = await VirtualCluster.start({ quiesceIdleGroups: false }, { handMadeGroups });
+    cluster = await VirtualCluster.start({}, { handMadeGroups });
     await cluster.leadBy('a');
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(Promise.all(Array.from({ length: commands }, () => counter.add(1))));

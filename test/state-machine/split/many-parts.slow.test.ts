@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { findKeys, SplitCluster } from './support.js';
 
 it(
-  'serves 64 parts without a warning, and measures an idle one that has a dead letter',
+  'serves 64 parts without a warning, and measures one that has a dead letter',
   { tags: 'long' },
   async () => {
     const warn = vi.spyOn(process, 'emitWarning');
@@ -10,7 +10,7 @@ it(
     onTestFinished(() => cluster.close().finally(() => warn.mockRestore()));
     for (let parts = 1; parts < 64; parts++) await cluster.split();
     const { chat, rooms } = await cluster.connectToRooms();
-    const { groups, http, monitor } = cluster.assembled('a');
+    const { http, monitor } = cluster.assembled('a');
     const keys = Array.from({ length: 64 }, (_, part) => findKeys(1, part, 64)[0]!);
     await cluster.during(Promise.all(keys.map((key) => rooms.get(key).onPosted().ready)));
     await cluster.during(Promise.all(keys.map((key) => rooms.get(key).post('hello'))));
@@ -20,9 +20,7 @@ it(
 
     await cluster.during(rooms.get(keys[63]!).remind(0, 'forbidden'));
     await cluster.during(chat.close());
-    await cluster.until('all parts are idle', () =>
-      [...groups.values()].slice(1).every((raft) => raft.isQuiescent),
-    );
+    await cluster.pass(2_000, 50);
     expect(await cluster.during(monitor.collectMetrics())).toMatch(
       /^decoraft_dead_letters{group="chat--\d+"} 1/m,
     );

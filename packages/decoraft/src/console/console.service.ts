@@ -381,8 +381,7 @@ async function probe(
   member: GroupMember,
 ): Promise<number | undefined> {
   const id = node?.members.findByName(member.id)?.id ?? member.id;
-  // A group is only quiescent while all members respond and have applied everything.
-  if (!node || id === node.id || node.isQuiescent) return replica.appliedIndex;
+  if (!node || id === node.id) return replica.appliedIndex;
   return withTimeout(
     ports.clock,
     PROBE_TIMEOUT_MS,

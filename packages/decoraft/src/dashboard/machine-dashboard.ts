@@ -153,8 +153,6 @@ export class MachineDashboard {
   /** Returns whether this node has applied all committed entries, so that a page shows the last action. */
   async #catchUp(): Promise<boolean> {
     const node = this.#getNode();
-    // A quiescent group has applied everything.
-    if (node.isQuiescent) return true;
     const caller = { isAwaited: true };
     const hasCaughtUp = await this.#endsWithin(CATCH_UP_TIMEOUT_MS, node.reads.linearize('round', caller));
     caller.isAwaited = false;

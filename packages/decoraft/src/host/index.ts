@@ -8,7 +8,7 @@
  * - `common/` has the inputs (`ports.ts`, `settings.ts`), the state that all parts read (`node-view.ts`,
  *   `group-state.ts`, `members.ts`), time (`ticker.ts`, `log-clock.ts`) and the rules of `access.ts`.
  * - `peers/` reaches other nodes: `peers.ts` sends messages, and `call-peer.ts` other requests.
- *   `quiescence.ts` silences idle groups, and `election-pacer.ts` those without a leader.
+ *   `election-pacer.ts` lets groups without a leader take turns.
  * - `snapshots/` saves, sends, repairs and compares the state: `snapshots.ts`, `snapshot-transfer.ts`,
  *   `snapshot-copier.ts`, `divergence.ts`.
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
@@ -82,13 +82,10 @@ export { PeerWatch } from './peers/peer-watch.js';
 export { logRejection } from './peers/peers.js';
 export type { Channels, HeapGauge, HostPorts } from './common/ports.js';
 export type { ReadCounts } from './services/query-service.js';
-export { QuiescenceCoordinator } from './peers/quiescence.js';
 export {
   type AddressedMessage,
   decodeGroupMessages,
   decodeMessage,
-  decodeQuiescenceHeartbeat,
-  decodeQuiescenceResponse,
   encodeMessage,
   PEER_SERVICE_METHOD,
   PEER_SERVICE_NAME,

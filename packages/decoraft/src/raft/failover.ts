@@ -1,7 +1,6 @@
 import { campaignOnRequest, handlePreVoteRequest, isCatchingUp } from './election.js';
 import { NO_NODE, type NodeId } from './entry.js';
 import type { PreVoteRequest } from './message.js';
-import { wake } from './quiescence.js';
 import { becomeFollower } from './roles.js';
 import type { RaftState } from './state.js';
 
@@ -27,7 +26,6 @@ export function reportStopped(state: RaftState, peer: NodeId): void {
   const { preVote, readOnlyOption } = state.settings;
   if (state.role !== 'follower' || state.leader !== peer || !preVote) return;
   if (readOnlyOption === 'lease') return;
-  wake(state);
   state.leader = NO_NODE;
   const order = [...state.tracker.voters].filter((id) => id !== peer).toSorted();
   state.failover = { term: state.term, order, ticks: 0 };

@@ -4,7 +4,6 @@ import { toIndex, NO_NODE, toTerm } from './entry.js';
 import { abortTransfer, handOverToPreferred } from './leadership-transfer.js';
 import { startLeaseRound, tickVoteSuppression } from './lease.js';
 import type { Heartbeat, HeartbeatResponse } from './message.js';
-import { tickQuiescence } from './quiescence.js';
 import { becomeFollower } from './roles.js';
 import type { RaftState } from './state.js';
 
@@ -23,7 +22,6 @@ export function tickHeartbeat(state: RaftState, at?: number): void {
   if (state.role !== 'leader') return;
   handOverToPreferred(state);
   maybeLeaveJoint(state);
-  tickQuiescence(state);
   state.heartbeatElapsed++;
   if (at === undefined ? state.heartbeatElapsed < heartbeatTicks : at % heartbeatTicks !== 0) return;
   state.heartbeatElapsed = 0;

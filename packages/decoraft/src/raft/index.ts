@@ -12,7 +12,7 @@
  * - `configuration.ts` and `configuration-change.ts` (§6), `snapshots.ts` (§7), `reads.ts` and `lease.ts`
  *   (§8).
  * - `log.ts`, `tracker.ts`, `progress.ts`, `quorum.ts`, `inflights.ts`: data structures.
- * - Optional: `failover.ts`, `leadership-transfer.ts`, `quiescence.ts`.
+ * - Optional: `failover.ts`, `leadership-transfer.ts`.
  *
  * Left to the driver: snapshot data and its transfer, log compaction, and when to change members or transfer
  * leadership. Not supported: witnesses, and quorums other than majorities.
@@ -50,7 +50,6 @@ export type {
 } from './log-store.js';
 export { getContentBytes } from './log-store.js';
 export type * from './message.js';
-export type { QuiescentPoint } from './quiescence.js';
 export type { ProgressState } from './progress.js';
 export type { RaftOptions } from './options.js';
 export { Raft } from './raft.js';

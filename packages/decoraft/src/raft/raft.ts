@@ -24,7 +24,6 @@ import type { Message } from './message.js';
 import { type RaftOptions, resolveRaftSettings } from './options.js';
 import { advance, hasReady, takeReady } from './outbox.js';
 import { propose } from './proposals.js';
-import { endsQuiescence, getQuiescentPoint, quiesce, type QuiescentPoint, wake } from './quiescence.js';
 import {
   handleReadIndexRequest,
   handleReadIndexResponse,
@@ -88,7 +87,6 @@ export class Raft {
   step(message: Message): void {
     const state = this.#state;
     if (message.to !== state.id || message.from === state.id) return;
-    if (endsQuiescence(state, message)) wake(state);
     if (message.kind === 'pre-vote-request') observePreVoteRequest(state, message);
     if (observeTerm(state, message)) route(state, message);
   }
@@ -100,7 +98,6 @@ export class Raft {
    *   same ticks, the multiples of `heartbeatTicks`. Without it, a leader counts from its last heartbeat.
    */
   tick(at?: number): void {
-    if (this.#state.isQuiescent) return;
     if (this.#state.role === 'leader') tickHeartbeat(this.#state, at);
     else tickElection(this.#state);
     tickFailover(this.#state);
@@ -113,7 +110,6 @@ export class Raft {
    * @throws DecoraftError `InvalidArgument` if `data` is empty.
    */
   propose(data: readonly Uint8Array[]): ProposeResult {
-    wake(this.#state);
     return propose(this.#state, data);
   }
 
@@ -125,7 +121,6 @@ export class Raft {
    *   change.
    */
   proposeConfigurationChange(change: ConfigurationChange): ConfigurationChangeResult {
-    wake(this.#state);
     return proposeConfigurationChange(this.#state, change);
   }
 
@@ -141,7 +136,6 @@ export class Raft {
    * @returns False if no leader is known, or if 4096 reads are already pending.
    */
   readIndex(context: number, proof: ReadProof = 'round'): boolean {
-    wake(this.#state);
     return readIndex(this.#state, { context, proof });
   }
 
@@ -150,7 +144,6 @@ export class Raft {
    * configuration changes, and, with lease reads, within an election timeout of hearing from a leader.
    */
   campaign(): void {
-    wake(this.#state);
     campaignOnRequest(this.#state);
   }
 
@@ -168,7 +161,6 @@ export class Raft {
    * `TransferInProgress`.
    */
   transferLeadership(transferee: NodeId): TransferResult {
-    wake(this.#state);
     return transferLeadership(this.#state, transferee);
   }
 
@@ -177,7 +169,6 @@ export class Raft {
    * roles and with lease reads.
    */
   forgetLeader(): void {
-    wake(this.#state);
     forgetLeader(this.#state);
   }
 
@@ -195,39 +186,7 @@ export class Raft {
    * reflect. A leader steps down, unless it is the only voter; other servers restart their election timeout.
    */
   paused(): void {
-    wake(this.#state);
     handlePause(this.#state);
-  }
-
-  /**
-   * The point at which this leader is quiescent, or could become so after an idle election timeout;
-   * `undefined` on any other server. See `quiescence.ts` for what the driver must do then.
-   */
-  get quiescentPoint(): QuiescentPoint | undefined {
-    return getQuiescentPoint(this.#state);
-  }
-
-  /** Whether this server is quiescent: it ignores ticks. */
-  get isQuiescent(): boolean {
-    return this.#state.isQuiescent;
-  }
-
-  /**
-   * Makes this server quiescent until the next activity. Call it on the followers first, with the leader's
-   * {@link quiescentPoint}, and on the leader once all of them agreed.
-   *
-   * @returns Whether this server is quiescent. False if it has pending work or is not at that point.
-   */
-  quiesce(at: QuiescentPoint): boolean {
-    return quiesce(this.#state, at);
-  }
-
-  /**
-   * Ends quiescence. Ticks count from now on, as if this server had just received a heartbeat or become
-   * leader.
-   */
-  wake(): void {
-    wake(this.#state);
   }
 
   /**
@@ -235,7 +194,6 @@ export class Raft {
    * requests again.
    */
   reportUnreachable(peer: NodeId): void {
-    wake(this.#state);
     reportUnreachable(this.#state, peer);
   }
 
@@ -244,7 +202,6 @@ export class Raft {
    * else.
    */
   reportSnapshot(peer: NodeId, outcome: 'finished' | 'failed'): void {
-    wake(this.#state);
     reportSnapshot(this.#state, peer, outcome);
   }
 

@@ -56,8 +56,6 @@ function reset(state: RaftState, inTerm: Term): void {
   state.missingIndex = toIndex(0);
   state.heartbeatElapsed = 0;
   state.heartbeatIsDue = false;
-  state.idleTicks = 0;
-  state.isQuiescent = false;
   state.pendingConfigurationIndex = toIndex(0);
   state.leadTransferee = NO_NODE;
   state.mustCampaign = false;

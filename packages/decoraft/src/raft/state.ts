@@ -109,10 +109,6 @@ export interface RaftState {
   heartbeatElapsed: number;
   /** On a leader: whether the next ready sends a round of heartbeats. */
   heartbeatIsDue: boolean;
-  /** On a leader: consecutive ticks without pending work. */
-  idleTicks: number;
-  /** Whether ticks are ignored until the next activity; see `quiescence.ts`. */
-  isQuiescent: boolean;
   /** On a leader: the index of its first entry. Entries from here on belong to its term. */
   termStartIndex: Index;
   /**
@@ -207,8 +203,6 @@ export function createState(options: RaftOptions, settings: RaftSettings, logger
     missingIndex: toIndex(0),
     heartbeatElapsed: 0,
     heartbeatIsDue: false,
-    idleTicks: 0,
-    isQuiescent: false,
     termStartIndex: toIndex(0),
     pendingConfigurationIndex: toIndex(0),
     unappliedChanges: [],

@@ -31,7 +31,6 @@ describe('whatever messages are lost, repeated or reordered and whatever is part
     expect(sum('crashes')).toBeGreaterThan(5 * seeds.length);
     expect(sum('configurations')).toBeGreaterThan(seeds.length);
     expect(sum('installed')).toBeGreaterThan(seeds.length / 4);
-    expect(sum('rests')).toBeGreaterThan(seeds.length / 10);
     expect(sum('transfers')).toBeGreaterThan(seeds.length / 10);
   });
 });

@@ -30,13 +30,6 @@ export const HEALTH: readonly Mutation[] = [
   },
   { name: 'a sick node recovers without a write', test, file, find: 'this.#disk.maybeProbe();', replace: '' },
   {
-    name: 'a sick follower lets its group become quiescent',
-    test,
-    file,
-    find: 'peer.isSick && node.isElected',
-    replace: 'false',
-  },
-  {
     name: 'a sick node receives a transfer',
     test,
     file: `${SOURCE}/node/leadership.ts`,

@@ -167,7 +167,7 @@ export const SPLITS: readonly Mutation[] = [
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
-    find: 'node.replica.split.isChild ? [] : ',
-    replace: '',
+    find: 'isRoot ? replica.sessions.alive() : []',
+    replace: 'replica.sessions.alive()',
   },
 ];

@@ -72,7 +72,7 @@ export class SessionKeepAlive {
   #sentMs = -Infinity;
   /** The session's timeout, as last reported by a leader. */
   #timeoutMs: number;
-  /** Only set on demand: a confirmation costs a round of Raft heartbeats, and ends quiescence. */
+  /** Only set on demand: a confirmation costs a round of Raft heartbeats. */
   #doubt: SessionDoubt | undefined;
   #isClosed = false;
 

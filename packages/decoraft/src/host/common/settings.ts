@@ -20,13 +20,6 @@ export interface NodeSettings {
    */
   readonly leaseReads: boolean;
   /**
-   * Lets a group become quiescent after an election timeout without work: it then costs no ticks and no
-   * messages except one heartbeat between two servers for all their groups. A leader that dies during
-   * quiescence is replaced up to one election timeout later than otherwise. Must be the same on all nodes.
-   * Off by default; on for the `groups` of a node.
-   */
-  readonly quiesceIdleGroups: boolean;
-  /**
    * Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts
    * as one. Above 32 MiB, the number grows with the size of the last snapshot.
    */
@@ -143,7 +136,6 @@ const NODE_SETTING_TYPES = {
   electionTicks: is.withDefault(is.integer(1), 10),
   callTimeoutMs: is.withDefault(is.integer(50), 1_000),
   leaseReads: is.withDefault(is.boolean, false),
-  quiesceIdleGroups: is.withDefault(is.boolean, false),
   snapshotEntries: is.withDefault(is.integer(1), 100_000),
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),

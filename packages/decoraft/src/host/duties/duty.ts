@@ -4,7 +4,7 @@ import type { RaftNode } from '../node/raft-node.js';
 
 /** Work of a node that no request causes. The hooks run in every role, and must not throw or reject. */
 export interface Duty {
-  /** Called four times per second while the node runs; once per second while its group is quiescent. */
+  /** Called four times per second while the node runs. */
   maintain?(node: RaftNode): void;
   /** The role of the node has changed, possibly because it stops. A new leader has not handled a request yet. */
   leadershipChanged?(node: RaftNode): void;

@@ -222,7 +222,7 @@ export class SessionQuotas {
     });
     // `size` includes the sessions that have ended, and are about to be removed.
     const missing = Math.max(0, [...sessions.alive()].length - maxOpen);
-    const displaced = spare.sort((left, right) => right.rank - left.rank).slice(0, missing);
+    const displaced = spare.toSorted((left, right) => right.rank - left.rank).slice(0, missing);
     for (const { account, id } of displaced)
       account.logger.log('warn', 'ending a session of a user to make room; raise the limit sessions', { id });
     return displaced.map(({ id }) => id);

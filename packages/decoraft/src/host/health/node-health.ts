@@ -40,12 +40,11 @@ const DESCRIPTIONS: Readonly<Record<Symptom, string>> = {
 interface PeerHealth extends HealthReport {
   /** The applied index of a leader; 0 for none. */
   readonly settled: number;
-  /** Only grows while the group is awake, because a quiescent peer sends nothing. */
   ageMs: number;
 }
 
 interface NodeHealthOptions extends DiskDelaysOptions {
-  readonly raft: Pick<Raft, 'deferCampaigns' | 'isQuiescent' | 'wake'>;
+  readonly raft: Pick<Raft, 'deferCampaigns'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly service: number;
@@ -125,15 +124,13 @@ export class NodeHealth {
   /** On a leader: the condition of another member. */
   getCondition(id: string): 'well' | 'sick' | 'silent' {
     const peer = this.#peers.get(id);
-    // A group is only quiescent while all members respond.
-    if (!peer) return this.#options.raft.isQuiescent ? 'well' : 'silent';
+    if (!peer) return 'silent';
     return peer.isSick ? 'sick' : 'well';
   }
 
-  /** Must be called on every tick, also in a quiescent group. */
+  /** Must be called on every tick. */
   tick(count: number): void {
-    const { hasDiverged, isDiskFull, node, raft, settings } = this.#options;
-    if (raft.isQuiescent && !this.#avoidsLeadership && !isDiskFull()) return;
+    const { hasDiverged, node, raft, settings } = this.#options;
     this.#disk.tick(count);
     this.#updatePeers();
     this.#applyLag.sample(node.replica.appliedIndex, this.#leaderIndex, settings.tickMs);
@@ -159,14 +156,12 @@ export class NodeHealth {
   }
 
   #updatePeers(): void {
-    const { electionTimeoutMs, node, raft, settings } = this.#options;
+    const { electionTimeoutMs, node, settings } = this.#options;
     const delays: number[] = [];
     for (const [id, peer] of this.#peers) {
       peer.ageMs += settings.tickMs;
       if (peer.ageMs > electionTimeoutMs) this.#peers.delete(id);
       else if (node.voters.includes(id as NodeId)) delays.push(peer.diskDelayMs);
-      // A quiescent leader would never receive the report of the recovery.
-      if (peer.isSick && node.isElected) raft.wake();
     }
     // A leader is compared with the fastest majority without it. A follower usually has only its leader's report.
     const fastest = delays.toSorted((left, right) => left - right).slice(0, this.#quorum);

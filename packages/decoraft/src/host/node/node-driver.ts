@@ -46,7 +46,6 @@ export class NodeDriver {
 
   start(): void {
     this.#setMembers(this.#options.group.configuration);
-    this.#parts.quiescence?.start();
     this.#options.shared.connections.onStopped(this.#options.service, (address) =>
       this.#peerStopped(address),
     );
@@ -71,7 +70,6 @@ export class NodeDriver {
       loop,
       peers,
       proposals,
-      quiescence,
       reads,
       receiver,
       scheduler,
@@ -81,7 +79,6 @@ export class NodeDriver {
     this.#stopped = true;
     loop.stop();
     this.#leaveTicker?.();
-    quiescence?.stop();
     peers.close();
     applyLoop.stop();
     containment.stop();
@@ -141,8 +138,6 @@ export class NodeDriver {
     this.#parts.checker.tick();
     this.#parts.fetcher.tick();
     if (applyLoop.isIdle) scheduler.maybeTakeDelayed();
-    // A quiescent core ignores ticks, but pending reads still need them.
-    if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();
     // No election starts within the first ticks, so a turn is not spent on waiting for them.
     this.#leaderlessTicks = node.state.leader ? 0 : this.#leaderlessTicks + 1;
     const mayCampaign = this.#leaderlessTicks >= this.#options.settings.electionTicks;

@@ -12,15 +12,12 @@ import type { Discovery } from '../peers/discovery.js';
 import { type ConfiguredPeers } from '../peers/discovery.js';
 import type { ElectionPacer } from '../peers/election-pacer.js';
 import type { PeerConnections } from '../peers/peer-connections.js';
-import type { QuiescenceCoordinator } from '../peers/quiescence.js';
 
 /** Objects shared by all groups of one server. */
 export interface SharedServerParts {
   /** Ticks all groups with the same tick length. */
   readonly ticker: SharedTicker;
   readonly connections: PeerConnections;
-  /** `undefined` if the group never becomes quiescent. */
-  readonly quiescence: QuiescenceCoordinator | undefined;
   /** `undefined` if the group never waits for the elections of others. */
   readonly pacer?: ElectionPacer | undefined;
 }

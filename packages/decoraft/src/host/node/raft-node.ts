@@ -16,7 +16,6 @@ import { MemberLocator } from '../members/member-locator.js';
 import { MembershipChanger } from '../members/membership-changer.js';
 import { callPeer } from '../peers/call-peer.js';
 import { PeerMessenger } from '../peers/peers.js';
-import { Quiescence } from '../peers/quiescence.js';
 import type { AddressedMessage } from '../peers/raft-messages.js';
 import { DivergenceChecker } from '../snapshots/divergence.js';
 import { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
@@ -103,7 +102,7 @@ export class RaftNode implements NodeView {
       yieldToEventLoop: () => new Promise<void>((resolve) => ports.soon(resolve)),
     };
     const { fail, hasDiverged, isStopped, turnSoon } = common;
-    const { connections, quiescence: coordinator } = shared;
+    const { connections } = shared;
 
     // The supervision of calls.
     const containment = new Containment({
@@ -124,7 +123,7 @@ export class RaftNode implements NodeView {
         const refusal = verification.findRefusal();
         if (refusal) reads.rejectAll(refusal);
         leadership.refresh();
-        loop.input(() => raft.wake());
+        loop.turnSoon();
         applyLoop.resumeSoon();
       },
     });
@@ -219,7 +218,6 @@ export class RaftNode implements NodeView {
     this.snapshots = new NodeSnapshots({ ...background, scheduler, transfers, receiver, applyLoop });
 
     // The loop that drives all of them.
-    const quiescence = coordinator && new Quiescence({ ...common, coordinator });
     const writeCounts = { begun: 0, finished: 0 };
     const health = new NodeHealth({
       ...common,
@@ -229,7 +227,7 @@ export class RaftNode implements NodeView {
       transfer: (to) => leadership.transfer(to),
     });
     this.health = health;
-    const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, quiescence, writeCounts };
+    const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, writeCounts };
     const loop = new ReadyLoop(options, {
       ...driven,
       updateState: (ready) => leadership.update(ready),
@@ -300,11 +298,6 @@ export class RaftNode implements NodeView {
   /** Whether this leader holds back due work, because it expects a switch to newer code: see `SwitchWait`. */
   get defersWork(): boolean {
     return this.#options.defersWork?.() ?? false;
-  }
-
-  /** Whether the group is quiescent on this node: idle, and without messages of its own. */
-  get isQuiescent(): boolean {
-    return this.#raft.isQuiescent;
   }
 
   get clusterId(): string {

@@ -2,7 +2,6 @@ import { assertInvariant } from '../../base/index.js';
 import type { AppendBatch, Entry, Message, Raft, Ready } from '../../raft/index.js';
 import type { WriteCounts } from '../health/disk-delays.js';
 import type { PeerMessenger } from '../peers/peers.js';
-import type { Quiescence } from '../peers/quiescence.js';
 import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import type { ApplyLoop } from './apply-loop.js';
 import type { LinearizableReads } from './linearizable-reads.js';
@@ -17,7 +16,6 @@ export interface ReadyLoopParts {
   readonly applyLoop: ApplyLoop;
   readonly transfers: SnapshotSender;
   readonly receiver: SnapshotReceiver;
-  readonly quiescence: Quiescence | undefined;
   readonly writeCounts: WriteCounts;
   /** Updates role, leader and term. Called with every `Ready`, before its entries are applied. */
   readonly updateState: (ready: Ready) => void;
@@ -73,9 +71,8 @@ export class ReadyLoop {
    */
   turnSoon(): void {
     if (this.#isTurnScheduled || this.#stopped) return;
-    const { proposals, quiescence, raft, reads } = this.#parts;
-    this.#isTurnScheduled =
-      quiescence !== undefined || proposals.hasQueued || reads.hasQueued || raft.hasReady();
+    const { proposals, raft, reads } = this.#parts;
+    this.#isTurnScheduled = proposals.hasQueued || reads.hasQueued || raft.hasReady();
     if (this.#isTurnScheduled) this.#options.ports.soon(this.#turn);
   }
 
@@ -104,12 +101,11 @@ export class ReadyLoop {
 
   #takeReady(): Ready | undefined {
     const { settings, shared } = this.#options;
-    const { proposals, quiescence, raft, reads } = this.#parts;
+    const { proposals, raft, reads } = this.#parts;
     // Leases are measured in ticks, so count the elapsed ticks before any read relies on a lease.
     if (settings.leaseReads) shared.ticker.catchUp();
     if (proposals.hasQueued) proposals.flush(raft);
     if (reads.hasQueued) reads.flush();
-    quiescence?.check();
     return raft.hasReady() ? raft.ready() : undefined;
   }
 

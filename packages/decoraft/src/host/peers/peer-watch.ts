@@ -41,7 +41,7 @@ export class PeerWatch implements TickListener {
     this.#maxQuietMs = Math.max(2 * this.#electionMs, callTimeoutMs) + heartbeatTicks * tickMs;
   }
 
-  /** Must be called for each Raft message, and for each heartbeat of quiescent groups. */
+  /** Must be called for each Raft message. */
   noteMessage(address: string): void {
     if (this.#peers.get(address)?.quietMs !== 0) this.#peers.set(address, { quietMs: 0, probe: undefined });
   }

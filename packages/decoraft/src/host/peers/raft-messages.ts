@@ -1,30 +1,17 @@
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
 import { type FirstRun, readFirstRun, writeFirstRun } from '../../protocol/index.js';
-import type {
-  Entry,
-  EntryKind,
-  Index,
-  Message,
-  NodeId,
-  QuiescentPoint,
-  SnapshotMetadata,
-  Term,
-} from '../../raft/index.js';
+import type { Entry, EntryKind, Index, Message, NodeId, SnapshotMetadata, Term } from '../../raft/index.js';
 import type { ClockReading } from '../common/log-clock.js';
 
-/** Increase it when the quiescence messages change. Peers with another version are ignored. */
-const QUIESCENCE_WIRE_VERSION = 2;
+/** Increase it when the layout of {@link encodeGroupMessages} changes. Peers with another version are ignored. */
+const GROUP_MESSAGES_VERSION = 2;
 
 /** RPC service for messages that concern several groups of a server. Never rename it or its methods. */
 export const PEER_SERVICE_NAME = 'decoraft.beats';
 export const PEER_SERVICE_METHOD = {
   /** One-way: Raft messages of several groups, each encoded as for the group's own service. */
   messages: 'messages',
-  /** One-way: a {@link QuiescenceHeartbeat}. */
-  quiescence: 'quiet',
-  /** One-way: a {@link QuiescenceResponse}. */
-  quiescenceResponse: 'quiet-answer',
 } as const;
 
 /** A message of one group, sent together with those of others. */
@@ -34,42 +21,8 @@ export interface GroupMessage {
   readonly payload: Uint8Array;
 }
 
-/**
- * A leader's proposal to a follower to become quiescent, with the fields by which Raft messages are checked.
- */
-export interface QuiescenceEntry {
-  readonly service: number;
-  readonly cluster: number;
-  /** The leader's disk. */
-  readonly disk: number;
-  readonly to: NodeId;
-  readonly at: QuiescentPoint;
-}
-
-export interface QuiescenceHeartbeat {
-  /** Identifies this run of the sending server; random at every start. */
-  readonly incarnation: number;
-  /** The sender's address. */
-  readonly senderAddress: string;
-  /** The recipient's address; the answer repeats it. */
-  readonly to: string;
-  /** Version of the list. */
-  readonly version: number;
-  /** Groups that are quiescent or proposed to be; omitted if the recipient has this version. */
-  readonly entries?: readonly QuiescenceEntry[];
-}
-
-export interface QuiescenceResponse {
-  readonly incarnation: number;
-  readonly to: string;
-  /** Version of the last list received; 0 if there is none. */
-  readonly version: number;
-  /** Services on the list whose groups are not quiescent. */
-  readonly refused: readonly number[];
-}
-
 export function encodeGroupMessages(messages: readonly GroupMessage[]): Uint8Array {
-  const writer = new ByteWriter().u8(QUIESCENCE_WIRE_VERSION).u32(messages.length);
+  const writer = new ByteWriter().u8(GROUP_MESSAGES_VERSION).u32(messages.length);
   for (const { payload, service } of messages) writer.u32(service).bytes(payload);
   return finishWithChecksum(writer);
 }
@@ -82,83 +35,12 @@ export function decodeGroupMessages(bytes: Uint8Array): readonly GroupMessage[] 
   return messages;
 }
 
-export function encodeQuiescenceHeartbeat({
-  entries,
-  incarnation,
-  senderAddress,
-  to,
-  version,
-}: QuiescenceHeartbeat): Uint8Array {
-  const writer = new ByteWriter()
-    .u8(QUIESCENCE_WIRE_VERSION)
-    .u53(incarnation)
-    .text(senderAddress)
-    .text(to)
-    .u53(version);
-  writer.u8(Number(entries !== undefined));
-  if (entries) writeQuiescentEntries(writer, entries);
-  return finishWithChecksum(writer);
-}
-
-function writeQuiescentEntries(writer: ByteWriter, entries: readonly QuiescenceEntry[]): void {
-  writer.u32(entries.length);
-  for (const { at, cluster, disk, service, to } of entries) {
-    writer.u32(service).u32(cluster).u32(disk).text(to);
-    writer.text(at.leader).u53(at.term).u53(at.lastIndex);
-  }
-}
-
-/** @throws DecoraftError `InvalidArgument` */
-export function decodeQuiescenceHeartbeat(bytes: Uint8Array): QuiescenceHeartbeat {
-  const reader = readHeader(bytes);
-  const head = {
-    incarnation: reader.u53(),
-    senderAddress: reader.text(),
-    to: reader.text(),
-    version: reader.u53(),
-  };
-  const entries = reader.u8() === 1 ? readList(reader, () => readEntry(reader)) : undefined;
-  reader.end();
-  return entries ? { ...head, entries } : head;
-}
-
-function readEntry(reader: ByteReader): QuiescenceEntry {
-  const service = reader.u32();
-  const cluster = reader.u32();
-  const disk = reader.u32();
-  const to = reader.text() as NodeId;
-  const leader = reader.text() as NodeId;
-  const at = { leader, term: reader.u53() as Term, lastIndex: reader.u53() as Index };
-  return { service, cluster, disk, to, at };
-}
-
-export function encodeQuiescenceResponse({
-  incarnation,
-  refused,
-  to,
-  version,
-}: QuiescenceResponse): Uint8Array {
-  const writer = new ByteWriter().u8(QUIESCENCE_WIRE_VERSION).u53(incarnation).text(to).u53(version);
-  writer.u32(refused.length);
-  for (const service of refused) writer.u32(service);
-  return finishWithChecksum(writer);
-}
-
-/** @throws DecoraftError `InvalidArgument` */
-export function decodeQuiescenceResponse(bytes: Uint8Array): QuiescenceResponse {
-  const reader = readHeader(bytes);
-  const head = { incarnation: reader.u53(), to: reader.text(), version: reader.u53() };
-  const refused = readList(reader, () => reader.u32());
-  reader.end();
-  return { ...head, refused };
-}
-
 function readHeader(bytes: Uint8Array): ByteReader {
   const version = new ByteReader(bytes).u8();
-  if (version !== QUIESCENCE_WIRE_VERSION) {
+  if (version !== GROUP_MESSAGES_VERSION) {
     throw new DecoraftError(
       'InvalidArgument',
-      `unsupported version ${version} of peer messages, expected ${QUIESCENCE_WIRE_VERSION}`,
+      `unsupported version ${version} of peer messages, expected ${GROUP_MESSAGES_VERSION}`,
     );
   }
   const reader = new ByteReader(verifyChecksum(bytes));

@@ -36,8 +36,6 @@ import type { RaftEvents } from './raft-events.js';
 import type { GroupPeerLinks } from './server-links.js';
 
 const MAINTENANCE_MS = 250;
-/** A quiescent group only has sessions to expire. */
-const QUIESCENT_MAINTENANCE_MS = 1_000;
 
 /**
  * new → starting → running → closing → closed. A closing node still votes and forwards. A fatal error or a
@@ -290,9 +288,8 @@ export class GroupLifecycle implements GroupHost {
 
   #scheduleMaintenance(): void {
     const { clock } = this.ports;
-    const delayMs = this.#node?.isQuiescent ? QUIESCENT_MAINTENANCE_MS : MAINTENANCE_MS;
-    const dueMs = clock.monotonicMs() + delayMs;
-    this.#maintenance = clock.after(delayMs, () => {
+    const dueMs = clock.monotonicMs() + MAINTENANCE_MS;
+    this.#maintenance = clock.after(MAINTENANCE_MS, () => {
       this.#options.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       if (this.#node) this.#options.duties.notify('maintain', this.#node);
       this.ports.waits.report();

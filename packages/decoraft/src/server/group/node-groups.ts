@@ -22,7 +22,7 @@ export interface GroupDescription {
   readonly machines: InstancesOrFactories<StateMachine>;
   /** Keeps a membership in this group, like the node's `membership` option in its main group. */
   readonly membership?: boolean;
-  /** Overrides settings of the node. `quiesceIdleGroups` is true unless either sets it. */
+  /** Overrides settings of the node. */
   readonly settings?: Partial<NodeSettings>;
   /** See `NodeOptions.groupLimits`. */
   readonly groupLimits?: GroupLimitOptions;
@@ -112,8 +112,7 @@ export class NodeGroups {
     const { groupLimits = node.groupLimits, segmentBytes = node.segmentBytes } = group;
     const { advertise, priority } = node;
     const isAdditional = name !== DEFAULT_GROUP;
-    // Most additional groups are idle, so they become quiescent by default.
-    const settings = { quiesceIdleGroups: isAdditional, ...node.settings, ...group.settings };
+    const settings = { ...node.settings, ...group.settings };
     const { clock, dialer, random, soon } = ports;
     const logger = isAdditional ? this.logger : ports.logger;
     const sizes = { startsSmall: isAdditional, ...(segmentBytes === undefined ? {} : { segmentBytes }) };

@@ -433,11 +433,6 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.node?.state.role ?? 'follower';
   }
 
-  /** Whether the group is idle and quiescent on this node (see `NodeSettings.quiesceIdleGroups`). */
-  get isQuiescent(): boolean {
-    return this.#lifecycle.node?.isQuiescent ?? false;
-  }
-
   /** Id of the leader; `undefined` if none is known. */
   get leader(): string | undefined {
     return getNodeName(this.#lifecycle.node?.state.leader ?? '') || undefined;

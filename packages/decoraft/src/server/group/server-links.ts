@@ -11,8 +11,6 @@ import {
 import {
   type Channels,
   decodeGroupMessages,
-  decodeQuiescenceResponse,
-  decodeQuiescenceHeartbeat,
   ElectionPacer,
   type HostSettings,
   logRejection,
@@ -20,11 +18,10 @@ import {
   PEER_SERVICE_NAME,
   PeerConnections,
   PeerWatch,
-  QuiescenceCoordinator,
   type SharedServerParts,
   SharedTicker,
 } from '../../host/index.js';
-import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../../protocol/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import {
   type CallContext,
   type Channel,
@@ -40,7 +37,6 @@ import type { RpcServer } from '../../rpc/server/index.js';
 /** Short, because elections need a reconnecting peer quickly. */
 const PEER_BACKOFF = { baseMs: 20, maxMs: 250 } as const;
 const MAIN_SERVICE = serviceId(groupServiceName(DEFAULT_GROUP));
-const MAX_INCARNATION = 2 ** 52;
 
 export interface PeerLinksOptions {
   readonly server: RpcServer;
@@ -66,8 +62,8 @@ const RING_BYTES = 1.25 * DOWNLOAD_LIMITS.streamWindowBytes;
 const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 
 /**
- * Objects shared by all groups of one server: one connection to each other server, one ticker, and one
- * heartbeat for all quiescent groups. Created with the first running group and closed with the last.
+ * Objects shared by all groups of one server: one connection to each other server, and one ticker.
+ * Created with the first running group and closed with the last.
  */
 export class SharedPeerLinks {
   readonly channels: ChannelPool;
@@ -81,9 +77,6 @@ export class SharedPeerLinks {
   readonly #receivers = new Map<number, ReceiveRaftMessage>();
   readonly #rejections: ThrottledLogger;
   #watch: PeerWatch | undefined;
-  #quiescence:
-    | { readonly coordinator: QuiescenceCoordinator; readonly timing: string; readonly stop: () => void }
-    | undefined;
 
   private constructor(options: PeerLinksOptions) {
     const { clock, logger, node, random, server, soon } = options;
@@ -99,7 +92,13 @@ export class SharedPeerLinks {
     this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, limits, transport, onSilent });
     this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
     this.pacer = new ElectionPacer(clock);
-    server.register(PEER_SERVICE_NAME, toUrgentService({ methods: this.#methods(), ignoresContext: true }));
+    const messages: Method = {
+      kind: 'one-way',
+      name: PEER_SERVICE_METHOD.messages,
+      access: 'node',
+      handle: (bytes, call) => this.#receive(bytes, call),
+    };
+    server.register(PEER_SERVICE_NAME, toUrgentService({ methods: [messages], ignoresContext: true }));
   }
 
   /**
@@ -134,7 +133,6 @@ export class SharedPeerLinks {
     const { server } = this.#options;
     LINKS.delete(server);
     server.unregister(PEER_SERVICE_NAME);
-    this.#quiescence?.stop();
     this.channels.close();
   }
 
@@ -177,66 +175,17 @@ export class SharedPeerLinks {
     return ticker;
   }
 
-  /**
-   * Returns the coordinator for groups that may become quiescent; `undefined` for others, and for groups
-   * whose timing differs from that of the first one.
-   */
-  quiescence(settings: HostSettings): QuiescenceCoordinator | undefined {
-    const { electionTicks, heartbeatTicks, quiesceIdleGroups, tickMs } = settings;
-    if (!quiesceIdleGroups) return undefined;
-    const timing = `${heartbeatTicks} and ${electionTicks} of ${tickMs}`;
-    this.#quiescence ??= this.#startQuiescence(settings, timing);
-    return this.#quiescence.timing === timing ? this.#quiescence.coordinator : undefined;
-  }
-
-  #startQuiescence(settings: HostSettings, timing: string) {
-    const { electionTicks, heartbeatTicks } = settings;
-    const incarnation = 1 + Math.floor(this.#options.random() * MAX_INCARNATION);
-    const coordinator = new QuiescenceCoordinator({
-      connections: this.connections,
-      incarnation,
-      electionTicks,
-      heartbeatTicks,
-    });
-    const stop = this.ticker(settings).join({
-      tick: (count, at = 0) => coordinator.tick(count, at),
-      paused: () => coordinator.paused(),
-    });
-    return { coordinator, timing, stop };
-  }
-
-  #methods(): readonly Method[] {
-    return [
-      this.#oneWay(PEER_SERVICE_METHOD.messages, (bytes, call) => {
-        for (const { payload, service } of decodeGroupMessages(bytes))
-          this.#receivers.get(service)?.(payload, call);
-      }),
-      this.#oneWay(PEER_SERVICE_METHOD.quiescence, (bytes, { caller }) => {
-        const heartbeat = decodeQuiescenceHeartbeat(bytes);
-        for (const { at } of heartbeat.entries ?? []) caller?.assertIsNode(getNodeName(at.leader));
-        this.#watch?.noteMessage(heartbeat.senderAddress);
-        this.#quiescence?.coordinator.handleHeartbeat(heartbeat);
-      }),
-      this.#oneWay(PEER_SERVICE_METHOD.quiescenceResponse, (bytes) => {
-        const response = decodeQuiescenceResponse(bytes);
-        this.#watch?.noteMessage(response.to);
-        this.#quiescence?.coordinator.handleResponse(response);
-      }),
-    ];
-  }
-
   /** Drops malformed messages, because peers repeat them. */
-  #oneWay(name: string, receive: (bytes: Uint8Array, call: CallContext) => void): Method {
-    const handle = (bytes: Uint8Array, call: CallContext): void => {
-      try {
-        receive(bytes, call);
-      } catch (thrown) {
-        const reason = getErrorMessage(thrown);
-        const sender = call.connection.remoteAddress;
-        logRejection(this.#rejections, sender, 'dropped an unreadable message', { reason });
-      }
-    };
-    return { kind: 'one-way', name, access: 'node', handle };
+  #receive(bytes: Uint8Array, call: CallContext): void {
+    try {
+      for (const { payload, service } of decodeGroupMessages(bytes))
+        this.#receivers.get(service)?.(payload, call);
+    } catch (thrown) {
+      const reason = getErrorMessage(thrown);
+      logRejection(this.#rejections, call.connection.remoteAddress, 'dropped an unreadable message', {
+        reason,
+      });
+    }
   }
 }
 
@@ -302,7 +251,6 @@ export class GroupPeerLinks {
     return {
       ticker: links.ticker(settings),
       connections: links.connections,
-      quiescence: links.quiescence(settings),
       pacer: this.pacer,
     };
   }

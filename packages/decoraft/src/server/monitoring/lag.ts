@@ -21,7 +21,7 @@ const timedOut = (limitMs: number) => (): Error =>
  * rolling restart under load would never end. So the read continues, and its outcome counts for the next probes.
  */
 export class LagCheck {
-  /** The replicas whose last read has succeeded, or that have been quiescent since. */
+  /** The replicas whose last read has succeeded. */
   readonly #upToDate = new WeakSet<RaftNode>();
   /** In monotonic time. One for all groups, because they share the event loop. */
   #busyUntilMs = -Infinity;
@@ -31,11 +31,6 @@ export class LagCheck {
     const { awaitedCall, node } = group;
     const { clock } = group.ports;
     if (!node) return undefined;
-    // A quiescent group has applied everything, and wakes by itself if a member fails.
-    if (node.isQuiescent) {
-      this.#upToDate.add(node);
-      return undefined;
-    }
     // All members wait for the same call, and no read completes. If that made them unready, a load balancer would cut
     // off the operator and the other groups, and a rolling restart would never end.
     if (awaitedCall && node.status().commit >= awaitedCall.position.index) return undefined;

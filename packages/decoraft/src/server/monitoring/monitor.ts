@@ -1,13 +1,12 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { DecoraftError } from '../../base/index.js';
 import { describeWait, sleep } from '../../base/index.js';
-import { DEFAULT_GROUP, describeUndecided, groupServiceName } from '../../protocol/index.js';
+import { DEFAULT_GROUP, describeUndecided } from '../../protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
 import type { Health } from '../../service/standard/index.js';
 import { getStatistics } from '../../storage/index.js';
 import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
-import { findLeaderProblems } from '../group/leader-problems.js';
 import type { RaftService } from '../group/raft-service.js';
 import { LagCheck, MAX_DELAY_MS, READY_TIMEOUT_MS } from './lag.js';
 import { maskGroup, writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
@@ -17,8 +16,6 @@ import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 const READY_PAUSES_MS = [50, 100, 200];
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
 const MAX_FLUSH_MS = 60_000;
-/** With more groups, quiescent ones are only counted: each has a hundred series, and calls its members. */
-const MAX_GROUPS_WITH_IDLE = 50;
 const NEEDS_TOKEN =
   'for details, set DECORAFT_MONITOR_TOKEN and send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
 /** IP addresses, and names outside the public DNS. */
@@ -188,33 +185,20 @@ function findMissingVote({ isPlaced, isVoter, node }: GroupStatus): string | und
   return isComplete ? undefined : 'joining; the leader has not made this node a voter yet';
 }
 
-const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !== DEFAULT_GROUP;
-
-/** The alerts need the series of a group with a problem. */
-const isUneventful = (raft: RaftService): boolean =>
-  isIdle(raft) &&
-  !raft.groupStatus.meters.hasDiverged &&
-  findLeaderProblems(raft.groupStatus).length === 0 &&
-  raft.groupStatus.faultyMethods.length === 0;
-
 async function collectMetrics(options: MonitorOptions, mask: MetricsWriter['mask']): Promise<string> {
   const out = new MetricsWriter(mask);
   const groups = [...options.groups()];
-  const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isUneventful) : [];
-  const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
-  const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));
   await Promise.all(
-    measured.map((raft) =>
+    groups.map((raft) =>
       writeGroupMetrics(out.with({ group: maskGroup(out, raft.group) }), raft.groupStatus),
     ),
   );
   out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
   out.gauge('decoraft_groups_led', 'Groups that it leads.', groups.filter((raft) => raft.isLeader).length);
-  out.gauge('decoraft_groups_idle', 'Quiescent groups.', groups.filter(isIdle).length);
   const delay = groups[0] && groups[0].groupStatus.meters.eventLoopDelay;
   out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a periodic timer.', delay);
   out.gauge('decoraft_live', 'Whether /livez succeeds.', checkLiveness(options).length === 0);
-  writeServerMetrics(out, options.server, omitted);
+  writeServerMetrics(out, options.server);
   writeProcessMetrics(out);
   return out.toString();
 }

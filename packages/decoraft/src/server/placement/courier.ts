@@ -50,7 +50,7 @@ export class Courier implements Duty {
     );
   }
 
-  /** Must be called in each round of placement: the table also changes while this group is quiescent. */
+  /** Must be called in each round of placement: the table also changes while this group applies nothing. */
   followTable(): void {
     this.#deliverAll();
     const node = this.#leader;

@@ -20,8 +20,6 @@ export interface Reached {
   readonly installed: number;
   /** Number of elections won through a leadership transfer. */
   readonly transfers: number;
-  /** Number of times a server became quiescent. */
-  readonly rests: number;
 }
 
 /** Maximum messages in flight; the oldest are dropped above this. */
@@ -56,7 +54,7 @@ export class Chaos {
   #now = 0;
   #context = 0;
   #proposal = 0;
-  #counts = { reads: 0, crashes: 0, configurations: 0, installed: 0, transfers: 0, rests: 0 };
+  #counts = { reads: 0, crashes: 0, configurations: 0, installed: 0, transfers: 0 };
 
   constructor(seed: number) {
     this.#draw = new Draw(seededRandom(seed));
@@ -78,8 +76,6 @@ export class Chaos {
     this.#loss = 0;
     for (const { back } of this.#away.values()) back();
     this.#away.clear();
-    // A duty of drivers: no server stays quiescent forever.
-    for (const { raft } of this.#cluster.servers) raft.wake();
     let proposed = -1;
     for (let tick = 0; tick < ticks; tick++) {
       this.#tick(this.#running);
@@ -155,12 +151,10 @@ export class Chaos {
     else if (chance < 0.974) this.#pause(server);
     else if (chance < 0.976) this.#unreachable(server);
     else if (chance < 0.9762) this.#calm();
-    else if (chance < 0.978) this.#input(server, () => server.raft.wake());
   }
 
   /**
-   * Lets all servers communicate for a while without new input. Then some become quiescent if their leader
-   * may.
+   * Lets all servers communicate for a while without new input.
    */
   #calm(): void {
     const { servers } = this.#cluster;
@@ -169,16 +163,6 @@ export class Chaos {
       this.#workAll();
     }
     for (const server of servers) this.#check(server);
-    for (const server of servers) if (!this.#away.has(server.id)) this.#rest(server);
-  }
-
-  /** Safety must not depend on which servers agreed, or on how long they are quiescent. */
-  #rest({ raft: leader }: Server): void {
-    const at = leader.quiescentPoint;
-    if (!at) return;
-    for (const { id, raft } of this.#cluster.servers) {
-      if (!this.#away.has(id) && this.#draw.random() < 0.7 && raft.quiesce(at)) this.#counts.rests++;
-    }
   }
 
   #input(server: Server, act: () => void): void {

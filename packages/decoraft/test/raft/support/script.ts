@@ -15,7 +15,6 @@ import { World } from './world.js';
  *     campaign a | tick a [times] | propose a x y … | read a context
  *     change a [joint-implicit | joint-explicit] add-voter d remove b …   or `change a leave`
  *     transfer a b | forget-leader a | paused a      calls on a: transfer leadership to b; forget the leader; paused
- *     rest a b c | wake a                   makes b, c and their leader a quiescent if a is idle; wakes a
  *     unreachable a b | report a b finished reports to a: b is unreachable; the outcome of the snapshot sent to b
  *     snapshot a [5] | compact a [5]        a takes a snapshot of its applied state (up to 5); drops entries up to 5,
  *                                           or takes a snapshot and drops all that it covers

@@ -119,12 +119,6 @@ export class World {
       case 'paused':
         raft.paused();
         return true;
-      case 'rest':
-        this.#rest(server, [...more, id]);
-        return true;
-      case 'wake':
-        raft.wake();
-        return true;
       case 'unreachable':
         raft.reportUnreachable(nodeId(first));
         return true;
@@ -188,15 +182,6 @@ export class World {
         return;
       default:
         throw new Error(`there is no verb ${verb}`);
-    }
-  }
-
-  /** If the leader may become quiescent, checks all servers in turn. */
-  #rest({ id, raft }: Server, names: readonly string[]): void {
-    const at = raft.quiescentPoint;
-    if (!at) return this.#say(`${id} is not an idle leader`);
-    for (const name of names) {
-      this.#say(`${name} ${this.#server(name).raft.quiesce(at) ? 'rests' : 'does not rest'}`);
     }
   }
 
